@@ -26,6 +26,7 @@ pub use crate::{
         package_name::PackageName,
         purpose::Purpose,
         release::by_name::{OpenedRelease, open_release},
+        votes::judging::needs_own_vote,
     },
 };
 pub use local::internal::records::Records;
@@ -46,12 +47,15 @@ export! {
     failed_inputs from crate::machine::inspect;
     listings from crate::machine::votes;
     logins from crate::machine::group;
+    namesakes from crate::machine::inspect;
     packages from crate::machine::votes;
     pinning from crate::machine::install;
     producers from crate::machine::votes;
     pushing from crate::machine::group;
+    reproducing from crate::machine::votes;
     rival_versions from crate::machine::group;
-    subjects from crate::machine::votes;
+    subjects from crate::machine::inspect;
+    summaries from crate::machine::votes;
     tools from crate;
     unpacking from crate::machine::build;
     verifying from crate::machine::release;

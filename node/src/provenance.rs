@@ -201,16 +201,7 @@ impl ProvenanceJudge {
         trust: &TrustState,
         root: ActionId,
     ) -> Result<JudgedProvenance, ProvenanceError> {
-        let mut judged = JudgedProvenance {
-            root,
-            outputs: None,
-            verdicts: BTreeMap::new(),
-            refused: BTreeSet::new(),
-            actions: Vec::new(),
-            sources: BTreeMap::new(),
-            missing: BTreeMap::new(),
-            unknown: BTreeSet::new(),
-        };
+        let mut judged = JudgedProvenance::empty(root);
         let mut provenance = None;
         let mut next = BTreeSet::from([root]);
         while !next.is_empty() {
@@ -301,6 +292,19 @@ impl ProvenanceJudge {
 }
 
 impl JudgedProvenance {
+    pub(crate) fn empty(root: ActionId) -> Self {
+        Self {
+            root,
+            outputs: None,
+            verdicts: BTreeMap::new(),
+            refused: BTreeSet::new(),
+            actions: Vec::new(),
+            sources: BTreeMap::new(),
+            missing: BTreeMap::new(),
+            unknown: BTreeSet::new(),
+        }
+    }
+
     /// Returns the verdict on the action. If its outputs are not accepted, also returns the
     /// verdicts on the actions that prevent acceptance.
     pub fn open_verdicts(&self) -> BTreeMap<ActionId, &Verdict> {
@@ -310,7 +314,7 @@ impl JudgedProvenance {
     }
 
     /// Accepts the outputs only if all inputs have an accepted origin.
-    fn conclude(&mut self, provenance: Option<&Provenance>) {
+    pub(crate) fn conclude(&mut self, provenance: Option<&Provenance>) {
         match provenance.map(|provenance| (provenance, provenance.resolve())) {
             Some((provenance, Ok(actions))) => {
                 self.sources = provenance.sources(&actions);

@@ -223,6 +223,13 @@ pub struct Subject {
 }
 
 impl Subject {
+    /// Creates the subject for an action that this machine has evaluated. Its inputs must be in the
+    /// store.
+    pub(crate) fn evaluated(action: Action, name: Name) -> Self {
+        let (id, sizes) = (action.id(), vec![0; action.inputs().count()]);
+        Self { id, known: KnownAction { action, name: Some(name), sizes }, is_own: true }
+    }
+
     pub fn id(&self) -> &ActionId {
         &self.id
     }

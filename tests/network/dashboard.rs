@@ -300,7 +300,6 @@ fn unauthorized_requests_are_refused() {
         2,
         &["not a loopback address"],
     );
-    other.sandbox.fails(&["dashboard"], 20, &["no node is running"]);
     let other = other.with_flag("--no-dashboard").start();
     other.sandbox.fails(&["dashboard"], 4, &["has no dashboard"]);
     assert!(fs::read_dir(other.sandbox.home()).expect("the store").count() > 0);
@@ -317,4 +316,25 @@ fn equivocation_is_a_disagreement_and_a_health_problem() {
     let page = client.wait_for_text("/disagreements", "contradicting statements in entry 0");
     assert!(!page.contains("No disagreements"), "{page}");
     client.wait_for_text("/", "this machine cannot vote");
+}
+
+#[test]
+fn dashboard_without_node_is_reused_and_frees_the_store() {
+    let machine = Machine::new(ASSIZE);
+    machine.sandbox.build("a");
+    let client = HttpClient::new(&machine);
+    client.wait_for_text("/packages", ">a</a>");
+    client.wait_for_text("/peers", "No node is running");
+    assert_eq!(HttpClient::new(&machine).host, client.host);
+    let anonymous = client.send("GET /", &[&format!("Host: {}", client.host)]);
+    assert!(anonymous.starts_with("HTTP/1.1 401"), "{anonymous}");
+
+    // The collection waits until the idle dashboard has closed the store.
+    let nar = machine.sandbox.build("a");
+    machine.sandbox.ok(["store", "gc"]);
+    assert!(!machine.store().contains(&nar.parse().expect("a hash")));
+    client.wait_for_text("/packages", ">a</a>");
+
+    machine.sandbox.ok(["dashboard", "--stop"]);
+    assert!(TcpStream::connect(&client.host).is_err());
 }

@@ -8,6 +8,7 @@ mod fetch;
 mod groups;
 mod js;
 mod keys;
+mod namesakes;
 mod nodes;
 mod releases;
 mod remote;

@@ -113,7 +113,11 @@ pub fn equivocation(Equivocator { key, who, entries: [first, second] }: &Equivoc
 }
 
 /// Describes a disagreement in one line.
-pub fn disagreement(Disagreement { action, package, dispute }: &Disagreement) -> Line {
+pub fn disagreement(disagreement: &Disagreement) -> Line {
+    summary(disagreement.package.as_str(), disagreement)
+}
+
+pub(crate) fn summary(package: &str, Disagreement { action, dispute, .. }: &Disagreement) -> Line {
     let sides: Vec<_> = dispute.sides.iter().map(|side| list_attesters(&side.claimants)).collect();
     let severity = dispute.severity();
     let style = if severity == Severity::UnknownKeys { Style::Dim } else { Style::Error };
@@ -167,13 +171,17 @@ fn describe_statement(claimant: &Claimant) -> String {
         format!("  (does not count: {})", describe_invalidation(cause))
     });
     format!(
-        "{who}{platform}  {}{since}{place}{invalidation}",
+        "{who}{invalidation}{platform}  {}{since}{place}",
         describe_proof(claimant.execution_proof)
     )
 }
 
 /// Describes all statements about an action, grouped by result.
 pub fn describe(action: &impl Display, package: &Name, dispute: &Dispute) -> Vec<Line> {
+    describe_sides(action, package.as_str(), dispute)
+}
+
+pub(crate) fn describe_sides(action: &impl Display, package: &str, dispute: &Dispute) -> Vec<Line> {
     let words: Vec<_> =
         dispute.severities.iter().map(|severity| severity_name(*severity)).collect();
     let words = match words.is_empty() {

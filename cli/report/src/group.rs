@@ -22,6 +22,7 @@ use crate::{
     exit::{CliError, Code, remedy},
     output::{self, Line, Style, count, list},
     policy,
+    standings::{self, BuilderStanding, Standings},
 };
 
 /// Time before its expiry from which commands warn about a document, in seconds.
@@ -270,7 +271,12 @@ fn mirrors(Standing { document, faults, .. }: &Standing) -> Vec<(&String, Option
 
 /// Describes the document, and the state of each member and mirror. `policy` is the user's.
 pub fn describe(standing: &Standing, policy: &Policy) -> Vec<Line> {
-    describe_with(standing, policy, &listed_link(&standing.document))
+    describe_with(
+        standing,
+        policy,
+        &listed_link(&standing.document),
+        &standings::all(&standing.trust, &[]),
+    )
 }
 
 /// Returns the link with the sources that a document lists.
@@ -279,7 +285,12 @@ fn listed_link(document: &Document) -> Invitation {
     Invitation::new(document, None, nodes.collect())
 }
 
-pub(crate) fn describe_with(standing: &Standing, policy: &Policy, link: &Invitation) -> Vec<Line> {
+pub(crate) fn describe_with(
+    standing: &Standing,
+    policy: &Policy,
+    link: &Invitation,
+    builders: &Standings,
+) -> Vec<Line> {
     let document = &standing.document;
     let link = [format!("link      {link}")];
     let mut lines = Vec::from_iter(
@@ -293,7 +304,10 @@ pub(crate) fn describe_with(standing: &Standing, policy: &Policy, link: &Invitat
             as_of.map(|time| format!(", as of {}", output::time(time))).unwrap_or_default();
         news.extend(obstacle(standing, name).map(|obstacle| format!(", and {obstacle}")));
         let counts = matches!(state, MemberState::Fresh | MemberState::Own);
-        lines.push(mark(counts).and(format!("{name}: {}{news}", state.name())));
+        lines.push(match builders.get(name).and_then(BuilderStanding::fault) {
+            Some(fault) => standings::named(name, fault).and(format!("; {}{news}", state.name())),
+            None => mark(counts).and(format!("{name}: {}{news}", state.name())),
+        });
     }
     for (url, fault) in mirrors(standing) {
         lines.push(

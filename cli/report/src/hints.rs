@@ -3,8 +3,10 @@
 
 /// The suggested commands that evaluate a project, each with the maximum number of packages to pass
 /// to it.
-const COMMANDS: [(&str, usize); 8] = [
+const COMMANDS: [(&str, usize); 10] = [
     ("assize info", 1),
+    ("assize audit diff", 1),
+    ("assize audit reproduce", 1),
     ("assize audit show", 1),
     ("assize build", usize::MAX),
     ("assize eval", 0),

@@ -11,17 +11,39 @@ use crate::{
     output::{self, Line},
 };
 
+pub mod findings {
+    pub use crate::findings::*;
+}
+
+pub mod namesakes {
+    pub use crate::namesakes::*;
+}
+
 pub mod notices {
     pub use crate::notices::*;
+}
+
+pub mod packages {
+    pub use crate::packages::*;
+}
+
+pub mod standings {
+    pub use crate::standings::*;
 }
 
 pub mod refusals {
     pub use crate::refusals::*;
 }
 
-/// Like [`group::describe`], with a link that also has the nodes which the store has found.
-pub fn describe_group(standing: &Standing, policy: &Policy, link: &Invitation) -> Vec<Line> {
-    group::describe_with(standing, policy, link)
+/// Like [`group::describe`], with the builders' standings, and a link that also has the nodes
+/// which the store has found.
+pub fn describe_group(
+    standing: &Standing,
+    policy: &Policy,
+    link: &Invitation,
+    builders: &standings::Standings,
+) -> Vec<Line> {
+    group::describe_with(standing, policy, link, builders)
 }
 
 /// Like [`group::to_json`], with such a link.

@@ -13,15 +13,18 @@ mod context;
 pub mod disputes;
 pub mod exit;
 pub mod file;
+mod findings;
 pub mod group;
 pub mod hints;
 pub mod installed;
 #[doc(hidden)]
 pub mod internal;
 pub mod log_file;
+mod namesakes;
 pub mod network;
 mod notices;
 pub mod output;
+mod packages;
 pub mod policy;
 pub mod program;
 pub mod progress;
@@ -29,6 +32,7 @@ pub mod provenance;
 pub mod rebuild;
 mod refusals;
 pub mod releases;
+mod standings;
 pub mod statements;
 pub mod verdict;
 

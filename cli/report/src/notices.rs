@@ -3,6 +3,8 @@
 use node::internal::{BuildReason, ExtraError, HiddenCommand, Notice, Omission};
 use protocol::id::ActionId;
 
+use crate::namesakes;
+
 /// A line for the user. It may contain texts of other people, so it must be escaped.
 pub struct Message {
     pub weight: Weight,
@@ -61,6 +63,9 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
                 "`{name}` has changed but its hash has not, so the old file is used: {cause}"
             ),
         },
+        Notice::BuiltAgain(namesake) => {
+            return namesakes::brief(namesake).into_iter().map(note).collect();
+        }
         Notice::Disputed { action, name, verdict } => {
             dispute(action, &format!("`{name}` is {verdict}"))
         }

@@ -22,8 +22,11 @@ use crate::{
 /// Converts an error from a rebuilder, and adds a hint about the next step.
 pub fn rebuild_error(action: &ActionId, error: &RebuildError) -> CliError {
     let (code, hint) = match error {
-        RebuildError::Unknown { .. }
-        | RebuildError::NoFile { .. }
+        RebuildError::Unknown { .. } => (
+            Code::NotFound,
+            "name the package instead of the action, or run `assize peer add TICKET` to connect to a node that has executed it".into(),
+        ),
+        RebuildError::NoFile { .. }
         | RebuildError::UnknownSize { .. } => (
             Code::NotFound,
             "run `assize peer add TICKET` to connect to a node that has executed it".into(),

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use node::internal::needs_own_vote;
 use protocol::{id::ActionId, name::Name, output::Output};
 use trust::{
     date::Day,
@@ -15,6 +16,7 @@ use trust::{
 use crate::{
     exit::Code,
     output::{self, Line, Style},
+    packages::ago,
     statements::describe_invalidation,
 };
 
@@ -139,9 +141,7 @@ fn add_rule_lines(
                 VoterStatus::Ineligible(ineligible) => line.and(describe_ineligibility(ineligible)),
             };
             lines.push(match as_of {
-                Some(time) => {
-                    line.and_styled(Style::Dim, format!(", as of {}", describe_time(*time)))
-                }
+                Some(time) => line.and_styled(Style::Dim, format!(", as of {}", ago(*time))),
                 None => line,
             });
         }
@@ -155,22 +155,13 @@ fn add_rule_lines(
             } else {
                 format!(" ({})", distinct.join(", "))
             };
-            lines.push(line.and(format!("{have} of {need} needed{distinct}")));
+            lines.push(line.and(format!("has {have}, needs {need}{distinct}")));
             of.iter().for_each(|node| add_rule_lines(node, excluded, depth + 1, lines));
         }
     }
 }
 
-fn describe_time(time: u64) -> String {
-    match node::attest::now().saturating_sub(time) / 60 {
-        0 => "a moment ago".into(),
-        minutes @ ..120 => format!("{} ago", output::count(minutes, "minute")),
-        minutes @ ..2880 => format!("{} hours ago", minutes / 60),
-        minutes => format!("{} days ago", minutes / 1440),
-    }
-}
-
-fn describe_ineligibility(ineligible: &Ineligible) -> String {
+pub(crate) fn describe_ineligibility(ineligible: &Ineligible) -> String {
     match ineligible {
         Ineligible::Expired { until } => {
             format!("expired after {}", Day::from_time(until.saturating_sub(1)))
@@ -227,6 +218,9 @@ pub fn next_step(verdict: &Verdict, has_node: bool) -> Option<String> {
     let others: Vec<_> = others.take(5).collect();
     match outcome {
         Outcome::Accepted { .. } => None,
+        Outcome::Pending | Outcome::Untrusted if needs_own_vote(verdict) => {
+            Some("run `assize build` to add the vote of this machine".into())
+        }
         Outcome::Pending | Outcome::Untrusted => Some(match (others.is_empty(), reasoning.missing.is_empty()) {
             (true, true) => "run `assize policy show` to see what is required".into(),
             (true, false) => "run `assize build` to add the vote of this machine".into(),
@@ -237,7 +231,7 @@ pub fn next_step(verdict: &Verdict, has_node: bool) -> Option<String> {
             }
         }),
         Outcome::Disputed => Some(
-            "run `assize build --rebuild` to find out who is right, and `assize trust remove NAME` to stop trusting a builder"
+            "run `assize audit diff` to see what differs, and `assize audit reproduce` to find out who is right"
                 .into(),
         ),
     }

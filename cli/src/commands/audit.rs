@@ -7,6 +7,7 @@ mod list;
 mod report;
 mod reproduce;
 mod show;
+mod target;
 
 use std::process::ExitCode;
 

@@ -174,7 +174,9 @@ impl Build {
         if context.json {
             output::json("plan", &data)?;
         } else if let Some(attribute) = missing {
-            let hint = format!("run `assize why --all {attribute}` to see all dependencies");
+            let hint = format!(
+                "run `assize why --all {attribute}` to see all dependencies, and what has changed"
+            );
             context.tell(&context.hints.complete(&hint));
         }
         Ok(())

@@ -77,6 +77,7 @@ impl Doctor {
         {
             *check = stale;
         }
+        checks.extend(disputed_programs(&call));
         checks.extend(address_space());
         checks.extend(
             report::network::shared(&context.machine)
@@ -111,6 +112,19 @@ fn stale_group(call: &Call) -> Option<Check> {
     let found = "too few members have signed recently, so nothing is accepted";
     (!trust.policy().has_quorum(trust.voters()))
         .then(|| Check::problem(State::Warning, "group", found, "run `assize group show`"))
+}
+
+fn disputed_programs(call: &Call) -> impl Iterator<Item = Check> {
+    let contested = node::internal::summaries::contested_programs(call).unwrap_or_default();
+    contested.into_iter().map(|(listing, summary)| {
+        let found = report::internal::packages::warning(&listing.name, &summary);
+        Check::problem(
+            State::Warning,
+            "programs",
+            found,
+            format!("run `assize why {}`", listing.name),
+        )
+    })
 }
 
 /// Returns a warning for each mirror with a fault, and one for the peers that do not answer.

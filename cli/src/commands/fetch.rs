@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, process::ExitCode, time::Duration};
 
 use node::{
+    internal::needs_own_vote,
     machine::{FetchPlan, FetchRequest},
     substitute,
 };
@@ -88,6 +89,9 @@ impl Fetch {
         self.print_plan(context, &plan)?;
         let outputs =
             plan.accepted().map_err(CliError::from).map_err(|error| match error.code {
+                Code::Pending if lacks_own_vote(&plan) => {
+                    error.hint("run `assize build` to build it here, because your policy needs the vote of this machine")
+                }
                 Code::Pending if self.wait.is_some() => {
                     error.hint("run `assize build` to build it here, or wait longer if other builders have not voted")
                 }
@@ -126,6 +130,10 @@ impl Fetch {
         let data = json!({ "targets": lines, "download": download, "sources": sources });
         Ok(output::json("plan", &data)?)
     }
+}
+
+fn lacks_own_vote(plan: &FetchPlan) -> bool {
+    plan.lines.iter().filter_map(|(_, verdict)| verdict.as_ref()).any(needs_own_vote)
 }
 
 /// Prints the verdicts. If any output is not accepted yet, the accepted outputs are omitted.

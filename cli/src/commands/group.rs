@@ -178,7 +178,9 @@ fn show(context: &Context) -> Result<(), CliError> {
     }
     let standing = call.standing(&store)?.ok_or(MemberError::NoGroup)?;
     let link = join::link(context, &standing.document)?;
-    let lines = report::internal::describe_group(&standing, &call.compiled_policy()?, &link);
+    let builders = report::internal::standings::read(&call)?;
+    let lines =
+        report::internal::describe_group(&standing, &call.compiled_policy()?, &link, &builders);
     Ok(lines.iter().try_for_each(Line::print_data)?)
 }
 

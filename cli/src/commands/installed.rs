@@ -1,14 +1,19 @@
-//! `assize list`, `remove`, `rollback` and `generations`. These commands do not open the store.
+//! `assize list`, `remove`, `rollback` and `generations`. These commands work without the store.
 
 use std::process::ExitCode;
 
-use node::internal::tools::Tools;
+use node::internal::{
+    listings::{Listing, Place},
+    summaries::{self, Summary},
+    tools::Tools,
+};
 use protocol::{name::Name, plain::escape_line};
 use report::{
     Context,
     exit::CliError,
     installed::{describe, short},
-    output,
+    internal::packages,
+    output::{self, Line, Style},
 };
 use serde_json::json;
 use trust::date::Day;
@@ -16,9 +21,15 @@ use trust::date::Day;
 use crate::installation::print_switch;
 
 /// List the installed programs, and the access that you have granted them
+///
+/// Asks the group for new votes, and warns about each program that has become disputed.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize list", "assize list --json"))]
-pub(crate) struct List {}
+pub(crate) struct List {
+    /// Run without network access
+    #[arg(long)]
+    offline: bool,
+}
 
 impl List {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
@@ -28,7 +39,15 @@ impl List {
             program.access.extend(profile.allowed(name, program)?);
         }
         if context.json {
-            output::json("installed", &programs)?;
+            let mut data = json!(programs);
+            for (listing, summary) in contested(context) {
+                if let (Place::Installed(_), Some(program)) =
+                    (listing.place, data.get_mut(listing.name))
+                {
+                    program["disputed"] = json!({ "dissenters": summary.dissenters });
+                }
+            }
+            output::json("installed", &data)?;
             return Ok(ExitCode::SUCCESS);
         }
         if programs.is_empty() {
@@ -53,8 +72,21 @@ impl List {
             let note = format!("this project pins {names}; `assize use` shows their versions");
             context.tell(&escape_line(&note));
         }
+        for (Listing { name, .. }, summary) in contested(context) {
+            let warning =
+                format!(" {}; run `assize why {name}`", packages::warning(&name, &summary));
+            Line::styled(Style::Error, "✘").and(warning).print_data()?;
+        }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// The list must also work when the store or the group does not.
+fn contested(context: &Context) -> Vec<(Listing, Summary)> {
+    summaries::contested_programs(&context.call()).unwrap_or_else(|error| {
+        context.tell(&escape_line(&format!("warning: cannot look for dissent: {error}")));
+        Vec::new()
+    })
 }
 
 /// Remove installed programs

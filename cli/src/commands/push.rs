@@ -3,19 +3,30 @@
 use std::{
     path::{Path, PathBuf},
     process::ExitCode,
+    time::Duration,
 };
 
 use node::{
     attest::internal::ties::Ties,
-    internal::{catalogue, pushing},
-    machine::{self, Pushed},
+    internal::{catalogue, pushing, summaries},
+    machine::{self, Call, Pushed},
     mirror::{Address, internal::Invitation},
     shell::quote,
 };
-use report::{Context, exit::CliError, output};
+use report::{
+    Context,
+    exit::CliError,
+    internal::{findings, standings},
+    output,
+};
 use serde_json::json;
+use trust::group::Document;
+use web::internal::group_page::{self, GroupPage};
 
 use super::key::read_key;
+
+/// Time after which a push judges no further package for the group's page. The next push goes on.
+const JUDGING_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Write your votes and shared archives to a mirror
 ///
@@ -96,10 +107,8 @@ impl Push {
         let pushed = pushing::push(call, &self.place, kind, builder, self.split)?;
         let Some(group) = &pushed.group else { return Ok((pushed, None)) };
         let link = node::internal::link(call, group, self.url.clone())?;
-        let page = catalogue::group_packages(call)
-            .map(|packages| web::internal::group_page::render(group, &link, &packages));
         // A job must still commit its votes.
-        if let Err(error) = page.and_then(|html| pushing::write_page(call, &self.place, html)) {
+        if let Err(error) = write_page(call, &self.place, group, &link) {
             context
                 .tell(&output::plain(&format!("warning: cannot write the group's page: {error}")));
         }
@@ -144,4 +153,25 @@ impl Push {
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Writes the page that the group's link opens.
+fn write_page(
+    call: &Call,
+    place: &Path,
+    document: &Document,
+    link: &Invitation,
+) -> Result<(), CliError> {
+    let store = call.machine.store()?;
+    let trust = call.judgement(&store, Some(document.terms().policy.clone()))?;
+    let page = group_page::render(&GroupPage {
+        document,
+        link,
+        packages: &catalogue::group_packages(call)?,
+        rows: &summaries::for_group(call, &store, JUDGING_TIME_MAX)?,
+        voters: trust.voters(),
+        standings: &standings::all(&trust, &findings::all(&store, &trust)?),
+        own: document.member(&call.machine.keys().attesters()?),
+    });
+    Ok(pushing::write_page(call, place, page)?)
 }

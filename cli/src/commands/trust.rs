@@ -7,7 +7,9 @@ use protocol::{id::ActionId, key::AttesterKey, name::Name, ticket::Ticket};
 use report::{
     Context,
     exit::{CliError, Code},
-    file, output,
+    file,
+    internal::standings::{self, BuilderStanding, Standings},
+    output,
 };
 use serde_json::json;
 use store::Store;
@@ -55,7 +57,7 @@ pub(crate) enum TrustCommand {
         #[arg(long)]
         replace: bool,
     },
-    /// List the builders that you trust
+    /// List the builders that you trust, and mark those that are wrong or cannot vote
     #[command(after_help = examples!("assize trust list", "assize trust list --json"))]
     List,
     /// Stop trusting a builder, and list the actions that are no longer accepted
@@ -148,7 +150,7 @@ impl TrustCommand {
                     context.recommend_backup();
                 }
             }
-            Self::List => print(context, |_| true)?,
+            Self::List => list(context)?,
             Self::Remove { name } => remove(context, &name)?,
             Self::Group { name, groups } => {
                 let groups: BTreeSet<Name> = groups.into_iter().collect();
@@ -163,19 +165,44 @@ impl TrustCommand {
 }
 
 fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliError> {
+    print_with(context, wanted, &Standings::new())
+}
+
+fn print_with(
+    context: &Context,
+    wanted: impl Fn(&Name) -> bool,
+    standings: &Standings,
+) -> Result<(), CliError> {
     let roster = context.call().attesters()?;
     let chosen: Vec<_> = roster.iter().filter(|(name, _)| wanted(name)).collect();
     if context.json {
         let data: Vec<_> = chosen
             .iter()
-            .map(|(name, attester)| json!({ "name": name, "attester": attester }))
+            .map(|(name, attester)| json!({ "name": name, "attester": attester, "standing": standings.get(*name) }))
             .collect();
         return Ok(output::json("trust", &data)?);
     }
     for (name, attester) in chosen {
-        output::say(&report::policy::attester(name, attester))?;
+        let line = report::policy::attester(name, attester);
+        match standings.get(name).and_then(BuilderStanding::doubt) {
+            Some(doubt) => {
+                let details = line.strip_prefix(name.as_str()).unwrap_or(&line);
+                output::say(&format!("{name}  {}{details}", doubt.paint()))?;
+            }
+            None => output::say(&line)?,
+        }
     }
     Ok(())
+}
+
+fn list(context: &Context) -> Result<(), CliError> {
+    let call = context.call();
+    // The roster must stay readable when the store or the policy is broken.
+    let standings = match call.attesters()?.is_empty() {
+        true => Standings::new(),
+        false => standings::read(&call).unwrap_or_default(),
+    };
+    print_with(context, |_| true, &standings)
 }
 
 /// Prints the notes about the policy, which may have changed with the roster.
@@ -234,8 +261,9 @@ fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
     if context.machine.group()?.is_some_and(|group| group.members().get(name).is_some()) {
         let what = format!("the group's member `{name}` stays, until its admins remove it");
         if context.machine.roster().read()?.get(name).is_none() {
-            return Err(CliError::new(Code::NotFound, what)
-                .hint("to count only the others, name them in `assize policy use`"));
+            let call = context.call();
+            let advice = standings::distrust(&call, &call.judgement(&store, None)?, name)?;
+            return Err(CliError::new(Code::NotFound, what).hint(advice));
         }
         context.tell(&format!("note: {what}"));
     }

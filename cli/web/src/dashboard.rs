@@ -1,17 +1,18 @@
-//! The dashboard: a web interface to the node, served to browsers on the same machine.
+//! The dashboard: a web interface to the store and its node, served to browsers on the same machine.
 //!
 //! ```text
 //! browser ─▶ guard.rs (host, origin, token) ─▶ dashboard.rs ─▶ views/* ─▶ page.rs, plot.rs
 //!                                                 ▲   ▲
-//!                           survey.rs (the store) ┘   └ live.rs (the rebuilder), the node's status
+//!   board.rs (packages), survey.rs (all actions) ─┘   └ live.rs (the rebuilder), the node's status
 //! ```
 //!
 //! The dashboard listens only on the loopback interface. It answers only requests that contain the
-//! token, which the owner obtains through the control socket. The dashboard and the commands
+//! token, which `assize dashboard` prints for the owner. The dashboard and the commands
 //! share the code that describes verdicts and disagreements. All pages work without JavaScript,
 //! which is only used to refresh them. Only one kind of request has a side effect: it downloads
 //! outputs for a comparison.
 
+mod board;
 mod guard;
 mod live;
 mod monitor;
@@ -19,7 +20,9 @@ mod names;
 pub mod page;
 mod plot;
 mod results;
+mod session;
 mod survey;
+mod surveyor;
 mod views;
 
 use std::{
@@ -42,6 +45,7 @@ use node::{
     Machine,
     control::{Monitor as _, NodeClient},
     driver::NodeStatus,
+    machine::{Call, Reach},
     running,
 };
 use report::{
@@ -55,8 +59,8 @@ use tokio::{net::TcpListener, sync::Semaphore, task, time};
 use self::{
     guard::{Admission, Guard, HEADERS},
     names::PeerNames,
-    survey::Survey,
-    views::{attesters, builds, disagreements, overview, packages, policy},
+    session::Session,
+    views::{View, actions, attesters, builds, disagreements, overview, packages, policy},
 };
 use crate::listener::LimitedListener;
 
@@ -80,14 +84,13 @@ pub struct Dashboard {
 /// The state that all pages share.
 struct DashboardState {
     machine: Machine,
-    store: Arc<Store>,
-    node: NodeClient,
+    node: Option<NodeClient>,
     /// `true` if the node rebuilds packages that others have built.
     watches: bool,
-    monitor: Arc<Monitor>,
+    session: Session,
     guard: Guard,
     pages: Semaphore,
-    names: Arc<PeerNames>,
+    names: Option<Arc<PeerNames>>,
 }
 
 type SharedState = State<Arc<DashboardState>>;
@@ -126,32 +129,55 @@ impl Dashboard {
         self.guard.url()
     }
 
-    /// Serves requests until this future is dropped.
+    /// Serves requests until this future is dropped. The monitor has the store.
     pub async fn serve(
         self,
         machine: Machine,
-        store: Arc<Store>,
+        _store: Arc<Store>,
         node: NodeClient,
         watches: bool,
         monitor: Arc<Monitor>,
     ) -> io::Result<()> {
-        let Self { listener, guard } = self;
+        let session = Session::new(machine.clone(), Some(monitor));
+        DashboardState::new(self.guard, machine, Some(node), watches, session)
+            .serve(self.listener)
+            .await
+    }
+
+    /// Serves requests without a node, until none has come for an hour or `is_wanted` is `false`.
+    pub(crate) async fn serve_alone(
+        self,
+        machine: Machine,
+        is_wanted: impl Fn() -> bool,
+    ) -> io::Result<()> {
+        let session = Session::new(machine.clone(), None);
+        let state = DashboardState::new(self.guard, machine, None, false, session);
+        tokio::select! {
+            served = state.clone().serve(self.listener) => served,
+            () = state.session.attend(is_wanted) => Ok(()),
+        }
+    }
+}
+
+impl DashboardState {
+    fn new(
+        guard: Guard,
+        machine: Machine,
+        node: Option<NodeClient>,
+        watches: bool,
+        session: Session,
+    ) -> Arc<Self> {
         let pages = Semaphore::new(PAGES_RENDERED_MAX);
-        let names = Arc::new(PeerNames::new(node.clone()));
-        let state = Arc::new(DashboardState {
-            machine,
-            store,
-            node,
-            watches,
-            monitor,
-            guard,
-            pages,
-            names,
-        });
+        let names = node.clone().map(|node| Arc::new(PeerNames::new(node)));
+        Arc::new(Self { machine, node, watches, session, guard, pages, names })
+    }
+
+    async fn serve(self: Arc<Self>, listener: TcpListener) -> io::Result<()> {
         let router = Router::new()
             .route("/", get(show_overview))
             .route("/packages", get(list_packages))
-            .route("/packages/{action}", get(show_package))
+            .route("/package", get(show_package))
+            .route("/packages/{action}", get(show_action))
             .route("/disagreements", get(list_disagreements))
             .route("/disagreements/{action}", get(show_disagreement))
             .route("/disagreements/{action}/download", post(download))
@@ -164,8 +190,8 @@ impl Dashboard {
             .route("/live.js", get(async || file("text/javascript; charset=utf-8", page::SCRIPT)))
             .route("/icon.svg", get(async || file("image/svg+xml", page::ICON)))
             .fallback(async || failed(&CliError::new(Code::NotFound, "page not found")))
-            .layer(middleware::from_fn_with_state(state.clone(), admit))
-            .with_state(state);
+            .layer(middleware::from_fn_with_state(self.clone(), admit))
+            .with_state(self);
         axum::serve(LimitedListener::new(listener, CONNECTIONS_MAX), router).await
     }
 }
@@ -202,7 +228,7 @@ async fn admit(State(state): SharedState, request: Request, next: Next) -> Respo
             (StatusCode::SEE_OTHER, headers).into_response()
         }
         Admission::Reject(code) => {
-            let words = "This is the dashboard of an Assize node. To open it, run `assize dashboard` and use the address that it prints.\n";
+            let words = "This is the dashboard of Assize. To open it, run `assize dashboard` and use the address that it prints.\n";
             (code, words).into_response()
         }
     };
@@ -241,39 +267,70 @@ fn failed(error: &CliError) -> Response {
     (code, page).into_response()
 }
 
+/// The facts that a page waits for, beside the board.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    Board,
+    Packages,
+    /// The verdicts on all actions.
+    Survey,
+}
+
+fn one_moment() -> Page {
+    let body = html! { p role="status" { "The store is being scanned for the first time." } };
+    Page { title: "One moment".into(), section: "", live: true, body }
+}
+
 impl DashboardState {
-    /// Renders a page from the latest survey.
+    /// Renders a page from the latest facts.
     async fn page(
         self: Arc<Self>,
-        make: impl FnOnce(&Self, &Survey) -> Result<Page, CliError> + Send + 'static,
+        need: Need,
+        make: impl FnOnce(&Self, &Monitor, &View<'_>) -> Result<Page, CliError> + Send + 'static,
     ) -> Response {
         let made = async {
-            let _place = self.pages.acquire().await.ok()?;
-            let latest = self.monitor.surveyor.latest().await?;
+            let _place = self.pages.acquire().await;
+            let monitor = self.session.monitor().await?;
+            let (board, catalogue, survey) = tokio::join!(
+                monitor.board.latest(true),
+                monitor.catalogue.latest(need == Need::Packages),
+                monitor.survey.latest(need == Need::Survey),
+            );
             let state = self.clone();
-            let make = move || match &*latest {
-                Ok(survey) => {
-                    make(&state, survey).map_or_else(|error| failed(&error), Page::into_response)
-                }
-                Err(error) => failed(error),
+            let make = move || {
+                let board = match board.as_deref() {
+                    Some(Ok(board)) => board,
+                    Some(Err(error)) => return failed(error),
+                    None => return one_moment().into_response(),
+                };
+                let survey = survey.as_deref().and_then(|survey| survey.as_ref().ok());
+                let view =
+                    View { store: &monitor.store, board, catalogue: catalogue.as_deref(), survey };
+                make(&state, &monitor, &view)
+                    .map_or_else(|error| failed(&error), Page::into_response)
             };
-            task::spawn_blocking(make).await.ok()
+            task::spawn_blocking(make)
+                .await
+                .map_err(|error| CliError::from_error(Code::Failed, &error))
         };
         match time::timeout(REQUEST_TIMEOUT, made).await {
-            Ok(Some(response)) => response,
-            Ok(None) => Page {
-                title: "One moment".into(),
-                section: "",
-                live: true,
-                body: html! { p role="status" { "The store is being scanned for the first time." } },
-            }
-            .into_response(),
+            Ok(response) => response.unwrap_or_else(|error| failed(&error)),
             Err(_) => failed(&CliError::new(Code::Failed, "the page took too long to load")),
         }
     }
 
-    async fn status(&self) -> Result<NodeStatus, CliError> {
-        Ok(self.node.status().await?)
+    /// Returns a call that waits for no mirror.
+    fn call(&self) -> Call {
+        node::internal::within_store(&self.machine.unattended().default_call())
+    }
+
+    async fn status(&self) -> Result<Option<NodeStatus>, CliError> {
+        let Some(node) = &self.node else {
+            // A node may have been started after this dashboard.
+            let Ok(node) = NodeClient::connect(self.machine.home()) else { return Ok(None) };
+            return Ok(node.status().await.ok());
+        };
+        Ok(Some(node.status().await?))
     }
 }
 
@@ -294,87 +351,106 @@ async fn show_overview(State(state): SharedState) -> Response {
         Ok(status) => status,
         Err(error) => return failed(&error),
     };
-    let make = move |state: &DashboardState, survey: &Survey| {
-        let mut problems = state.monitor.problems();
-        if let Ok(Some(standing)) = state.machine.default_call().standing(&state.store) {
-            problems
-                .extend(standing.faults.iter().flatten().map(|fault| report::group::fault(fault)));
-            problems.extend(report::group::warnings(&standing));
-        }
-        let activity = state.monitor.live.activity();
-        let body = overview::overview(survey, state.machine.home(), &status, &activity, &problems);
-        Ok(Page { title: "Overview".into(), section: "/", live: true, body })
-    };
-    state.page(make).await
+    state
+        .page(Need::Board, move |state, monitor, view| {
+            let mut problems = monitor.problems();
+            if let Ok(Some(standing)) = state.machine.default_call().standing(view.store) {
+                problems.extend(
+                    standing.faults.iter().flatten().map(|fault| report::group::fault(fault)),
+                );
+                problems.extend(report::group::warnings(&standing));
+            }
+            let body =
+                overview::overview(view, status.as_ref(), &monitor.live.activity(), &problems);
+            Ok(Page { title: "Overview".into(), section: "/", live: true, body })
+        })
+        .await
 }
 
 async fn show_peers(State(state): SharedState) -> Response {
-    match state.status().await {
-        Ok(status) => {
-            let body = overview::peers(&status, report::network::peer_labels(&state.machine));
-            Page { title: "Peers".into(), section: "/peers", live: true, body }.into_response()
+    let body = match state.status().await {
+        Ok(Some(status)) => overview::peers(&status, report::network::peer_labels(&state.machine)),
+        Ok(None) => {
+            html! { p.lead { "No node is running. To start one, run " code { "assize node start" } "." } }
         }
-        Err(error) => failed(&error),
-    }
+        Err(error) => return failed(&error),
+    };
+    Page { title: "Peers".into(), section: "/peers", live: true, body }.into_response()
 }
 
 async fn list_packages(
     State(state): SharedState,
     query: QueryResult<packages::Wanted>,
 ) -> Response {
-    let make = move |state: &DashboardState, survey: &Survey| {
-        let body = packages::list(survey, &state.names, &parse_query(query)?);
-        Ok(Page { title: "Packages".into(), section: "/packages", live: false, body })
+    let need = if state.machine.group().is_ok_and(|group| group.is_some()) {
+        Need::Packages
+    } else {
+        Need::Survey
     };
-    state.page(make).await
+    state
+        .page(need, move |state, _, view| {
+            let body = packages::list(view, state.names.as_ref(), &parse_query(query)?);
+            Ok(Page { title: "Packages".into(), section: "/packages", live: true, body })
+        })
+        .await
 }
 
-async fn show_package(State(state): SharedState, Path(action): Path<String>) -> Response {
-    let make = move |state: &DashboardState, survey: &Survey| {
-        let (title, body) = packages::show(survey, &state.store, &page::parse(&action)?)?;
-        Ok(Page { title, section: "/packages", live: false, body })
-    };
-    state.page(make).await
+async fn show_package(State(state): SharedState, query: QueryResult<packages::Chosen>) -> Response {
+    state
+        .page(Need::Packages, move |state, _, view| {
+            let (title, body) = packages::show(view, &state.call(), &parse_query(query)?)?;
+            Ok(Page { title, section: "/packages", live: false, body })
+        })
+        .await
+}
+
+async fn show_action(State(state): SharedState, Path(action): Path<String>) -> Response {
+    state
+        .page(Need::Board, move |state, _, view| {
+            let (title, body) = actions::show(view, &state.call(), &page::parse(&action)?)?;
+            Ok(Page { title, section: "/packages", live: false, body })
+        })
+        .await
 }
 
 async fn list_disagreements(
     State(state): SharedState,
     query: QueryResult<disagreements::Wanted>,
 ) -> Response {
-    let make = move |_: &DashboardState, survey: &Survey| {
-        let body = disagreements::list(survey, &parse_query(query)?);
-        Ok(Page { title: "Disagreements".into(), section: "/disagreements", live: false, body })
-    };
-    state.page(make).await
+    state
+        .page(Need::Board, move |_, _, view| {
+            let body = disagreements::list(view.board, &parse_query(query)?);
+            Ok(Page { title: "Disagreements".into(), section: "/disagreements", live: true, body })
+        })
+        .await
 }
 
 async fn show_disagreement(State(state): SharedState, Path(action): Path<String>) -> Response {
-    let make = move |state: &DashboardState, survey: &Survey| {
-        let (title, body) = disagreements::show(survey, &state.store, &page::parse(&action)?)?;
-        Ok(Page { title, section: "/disagreements", live: false, body })
-    };
-    state.page(make).await
+    state
+        .page(Need::Board, move |state, _, view| {
+            let (title, body) = disagreements::show(view, &state.call(), &page::parse(&action)?)?;
+            Ok(Page { title, section: "/disagreements", live: false, body })
+        })
+        .await
 }
 
 /// Downloads the disputed outputs, then shows their differences.
 async fn download(State(state): SharedState, Path(action): Path<String>) -> Response {
     let downloaded = async {
         let action = page::parse(&action)?;
-        let latest = state.monitor.surveyor.latest().await;
-        let Some(Ok(survey)) = latest.as_deref() else {
-            return Err(CliError::new(
-                Code::Failed,
-                "the store is being scanned; try again in a moment",
-            ));
+        let store = state.session.monitor().await?.store.clone();
+        let call = state.machine.unattended().default_call();
+        let download = move || {
+            let (node, _local) = call.node(&store, Reach::Peers)?;
+            let dispute = call.judgement(&store, None)?.dispute(&action)?;
+            let missing = Pair::select(&dispute, None, None)?.missing(&store);
+            let suppliers = call.suppliers(&store, node.as_ref())?;
+            call.block_on(comparison::download(suppliers, &missing))?
         };
-        let dispute = survey.judgement.dispute(&action)?;
-        let missing = Pair::select(&dispute, None, None)?.missing(&state.store);
-        comparison::download(
-            state.machine.default_call().suppliers(&state.store, Some(&state.node))?,
-            &missing,
-        )
-        .await?;
-        Ok(action)
+        task::spawn_blocking(download)
+            .await
+            .map_err(|error| CliError::from_error(Code::Failed, &error))??;
+        Ok::<_, CliError>(action)
     };
     match downloaded.await {
         Ok(action) => {
@@ -386,36 +462,52 @@ async fn download(State(state): SharedState, Path(action): Path<String>) -> Resp
 }
 
 async fn list_attesters(State(state): SharedState) -> Response {
-    let make = |state: &DashboardState, survey: &Survey| {
-        let body =
-            attesters::list(survey, state.machine.default_call().standing(&state.store)?.as_ref());
-        Ok(Page { title: "Builders".into(), section: "/attesters", live: false, body })
-    };
-    state.page(make).await
+    state
+        .page(Need::Survey, |state, _, view| {
+            let body =
+                attesters::list(view, state.machine.default_call().standing(view.store)?.as_ref());
+            Ok(Page {
+                title: "Builders".into(),
+                section: "/attesters",
+                live: view.survey.is_none(),
+                body,
+            })
+        })
+        .await
 }
 
 async fn show_attester(State(state): SharedState, Path(name): Path<String>) -> Response {
-    let make = move |_: &DashboardState, survey: &Survey| {
-        let (title, body) = attesters::show(survey, &name)?;
-        Ok(Page { title, section: "/attesters", live: false, body })
-    };
-    state.page(make).await
+    state
+        .page(Need::Survey, move |state, _, view| {
+            let (title, body) = attesters::show(view, &state.call(), &name)?;
+            Ok(Page { title, section: "/attesters", live: view.survey.is_none(), body })
+        })
+        .await
 }
 
 async fn show_builds(State(state): SharedState) -> Response {
-    let mut in_commands = match running::list(state.machine.home()) {
-        Ok(all) => all,
-        Err(error) => return failed(&error.into()),
+    let page = async {
+        let mut in_commands = running::list(state.machine.home())?;
+        in_commands.retain(|running| running.pid != std::process::id());
+        let monitor = state.session.monitor().await?;
+        let body = builds::builds(&monitor.live.activity(), &in_commands, state.watches);
+        Ok(Page { title: "Builds".into(), section: "/builds", live: true, body })
     };
-    in_commands.retain(|running| running.pid != std::process::id());
-    let body = builds::builds(&state.monitor.live.activity(), &in_commands, state.watches);
-    Page { title: "Builds".into(), section: "/builds", live: true, body }.into_response()
+    page.await.map_or_else(|error| failed(&error), Page::into_response)
 }
 
 async fn show_policy(State(state): SharedState, query: QueryResult<policy::Wanted>) -> Response {
-    let make = move |state: &DashboardState, survey: &Survey| {
-        let body = policy::policy(&state.machine, &state.store, survey, &parse_query(query)?)?;
-        Ok(Page { title: "Policy".into(), section: "/policy", live: false, body })
-    };
-    state.page(make).await
+    state
+        .page(Need::Survey, move |state, _, view| {
+            let Some(survey) = view.survey else { return Ok(one_moment()) };
+            let body = policy::policy(
+                &state.machine,
+                view.store,
+                view.board,
+                survey,
+                &parse_query(query)?,
+            )?;
+            Ok(Page { title: "Policy".into(), section: "/policy", live: false, body })
+        })
+        .await
 }

@@ -1,16 +1,54 @@
-//! The page that a group's link opens. It is one file without scripts, so any host can serve it.
+//! The page that a group's link opens. It is one file, so any host can serve it. Its script only adds
+//! a search and buttons that copy.
 
+use data_encoding::BASE64;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use node::{
+    attest,
     fetch::internal::release,
+    internal::{
+        packages::Status,
+        summaries::{Row, Summary},
+    },
     machine::Match,
     mirror::internal::{Invitation, hosting::GENERATOR},
     shell::quote,
 };
-use report::{group, output::count};
-use trust::{date::Day, group::Document};
+use protocol::name::Name;
+use report::{
+    group,
+    internal::{
+        packages::mark,
+        standings::{BuilderStanding, Standings},
+    },
+    output::{self, Style, count},
+};
+use sha2::{Digest as _, Sha256};
+use trust::{date::Day, group::Document, ledger::Voters, roster::SELF};
 
-pub fn render(document: &Document, link: &Invitation, packages: &[Match]) -> String {
+use crate::dashboard::page::{self, Plain};
+
+const SCRIPT: &str = include_str!("group_page.js");
+
+/// The state of a group, as the member that writes the page knows it.
+pub struct GroupPage<'p> {
+    pub document: &'p Document,
+    pub link: &'p Invitation,
+    pub packages: &'p [Match],
+    /// The verdicts, in the order of `packages`.
+    pub rows: &'p [Row],
+    pub voters: &'p Voters,
+    pub standings: &'p Standings,
+    /// The writer's name in the group.
+    pub own: Option<&'p Name>,
+}
+
+pub fn render(state: &GroupPage<'_>) -> String {
+    let GroupPage { document, link, packages, .. } = *state;
+    let policy = format!(
+        "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-{}'",
+        BASE64.encode(&Sha256::digest(SCRIPT))
+    );
     let terms = document.terms();
     let example = packages.first().map_or("NAME".into(), |package| quote(&package.name));
     let page = html! {
@@ -19,19 +57,20 @@ pub fn render(document: &Document, link: &Invitation, packages: &[Match]) -> Str
             meta charset="utf-8";
             meta name="generator" content=(GENERATOR);
             meta name="viewport" content="width=device-width, initial-scale=1";
-            meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
+            meta http-equiv="Content-Security-Policy" content=(policy);
             title { (terms.name) " · an Assize group" }
             style { (PreEscaped(themed!("group_page.css"))) }
-            header { nav { strong { "Assize " small { "group" } } a href="#builders" { "Builders" } a href="#packages" { "Packages" } } }
+            header { nav { strong { "Assize " small { "group" } } a href="#use" { "Use" } a href="#builders" { "Builders" } a href="#packages" { "Packages" } } }
             main {
                 h1 { (terms.name) }
                 p.lead {
                     "This group builds " (count(packages.len(), "package")) " from source, with " (count(document.members().len(), "builder"))
                     ". You get a program only if enough of them got the same bytes, and it runs in a sandbox."
                 }
-                h2 { "Use its packages" }
+                (state.summary())
+                h2 id="use" { "Use its packages" }
                 ol {
-                    li { (installation()) }
+                    li { (installation(&terms.assize)) }
                     li {
                         "Join the group. Assize shows who could deceive you, and asks first."
                         pre.command { "assize join " (quote(&link.to_string())) }
@@ -43,38 +82,127 @@ pub fn render(document: &Document, link: &Invitation, packages: &[Match]) -> Str
                     }
                 }
                 h2 id="builders" { "Who builds" }
-                dl.card {
-                    @for (name, member) in document.members().iter() {
-                        dt { (name) @if let Some(operator) = &member.operator { span.dim { " run by " (operator) } } }
-                        dd { code.dim { (member.key) } }
-                    }
-                }
+                (state.members())
                 ul {
                     @for rule in report::internal::group_rules(document) { li.sentence { (rule.replace('`', "")) "." } }
                     li { "A change needs " (group::Admins::new(document)) "." }
                 }
                 h2 id="packages" { "Packages" }
-                dl.card {
-                    @for package in packages {
-                        dt { (package.name) @if let Some(version) = &package.version { span.dim { " " (version) } } }
-                        dd { (package.description) }
-                    }
+                (state.packages())
+                @if !terms.mirrors.is_empty() {
+                    h2 { "Mirrors" }
+                    ul { @for mirror in &terms.mirrors { li { code { (mirror) } } } }
                 }
                 p.dim { "This is version " (terms.number) " of the group. It is valid until " (Day::from_time(terms.expires)) "." }
             }
+            script { (PreEscaped(SCRIPT)) }
         }
     };
     page.into_string()
 }
 
-fn installation() -> Markup {
+impl GroupPage<'_> {
+    fn summaries(&self) -> impl Iterator<Item = &Summary> {
+        self.rows.iter().filter_map(|row| row.summary.as_ref())
+    }
+
+    fn summary(&self) -> Markup {
+        let accepted = self
+            .summaries()
+            .filter(|summary| matches!(summary.status, Status::Accepted | Status::Dissent));
+        let contested = self.summaries().filter(|summary| summary.status.is_contested()).count();
+        let oldest = self
+            .rows
+            .iter()
+            .filter(|row| !row.is_current)
+            .filter_map(|row| row.summary.as_ref())
+            .map(|summary| summary.judged)
+            .min();
+        html! {
+            p {
+                strong { (accepted.count()) " of " (count(self.packages.len(), "package")) " accepted" }
+                @if contested > 0 { ", and " span.error { "builders disagree about " (contested) } }
+                ". This is the view of the member that wrote this page on " (time(attest::now()))
+                @if let Some(oldest) = oldest { ", with verdicts from " (time(oldest)) " or later" }
+                ". Assize checks the votes itself."
+            }
+        }
+    }
+
+    fn members(&self) -> Markup {
+        let row = |(name, member): (&Name, &trust::roster::Attester)| {
+            let is_own = self.own == Some(name);
+            let standing = self
+                .standings
+                .get(name)
+                .map_or_else(|| BuilderStanding::default().line(), BuilderStanding::line);
+            let as_of = self.voters.as_of(name).or(is_own.then(attest::now));
+            html! {
+                td { strong { (name) } @if let Some(operator) = &member.operator { span.dim { " run by " (operator) } } }
+                td { (page::line(&standing)) }
+                td { @match as_of { Some(as_of) => (time(as_of)), None => "never" } }
+                td { details { summary { "Key" } code.dim { (member.key) } } }
+            }
+        };
+        let rows = Vec::from_iter(self.document.members().iter().map(row));
+        page::table("Builders", &["Name", "Standing", "Last signature", "Key"], &rows)
+    }
+
+    /// Lists builders by their names in the group.
+    fn names(&self, builders: &[Name]) -> String {
+        let named = builders
+            .iter()
+            .filter_map(|name| if name.as_str() == SELF { self.own } else { Some(name) });
+        let members = named.filter(|name| self.document.members().get(name).is_some());
+        output::list(std::collections::BTreeSet::from_iter(members))
+    }
+
+    fn packages(&self) -> Markup {
+        let row = |(index, package): (usize, &Match)| {
+            let summary = self.rows.get(index).and_then(|row| row.summary.as_ref());
+            let (style, word) = match summary.map(|summary| summary.status) {
+                Some(Status::BuiltHere | Status::Untrusted) => mark(Status::Pending),
+                Some(status) => mark(status),
+                None => (Style::Dim, "not judged"),
+            };
+            let version = summary
+                .and_then(|summary| summary.version.as_deref())
+                .or(package.version.as_ref().map(Name::as_str));
+            html! {
+                td { strong { (Plain(&package.name)) } " " span.dim { (Plain(version.unwrap_or_default())) } }
+                td {
+                    (page::styled(style, word))
+                    @if let Some(summary) = summary {
+                        div.dim {
+                            (self.names(&summary.builders))
+                            @if !summary.dissenters.is_empty() { " ≠ " (self.names(&summary.dissenters)) }
+                        }
+                    }
+                }
+                td { (Plain(&package.description)) }
+            }
+        };
+        let rows = Vec::from_iter(self.packages.iter().enumerate().map(row));
+        html! {
+            label hidden { "Search " input #search type="search"; }
+            div #list { (page::table("Packages", &["Package", "Verdict", "Description"], &rows)) }
+        }
+    }
+}
+
+fn time(seconds: u64) -> Markup {
+    html! { time datetime=(output::time(seconds)) { (Day::from_time(seconds)) " " (format!("{:02}:{:02} UTC", seconds / 3600 % 24, seconds / 60 % 60)) } }
+}
+
+fn installation(version: &Name) -> Markup {
+    let address = release::address().filter(|address| address.starts_with("https://"));
     html! {
-        @if let Some(address) = release::PUBLIC.filter(|address| !address.is_empty()) {
-            "Get Assize for Linux or macOS, or else in PowerShell."
-            pre.command { "curl -fsSL " (address) "/install.sh | sh" }
-            pre.command { "irm " (address) "/install.ps1 | iex" }
+        @if let Some(address) = address {
+            "Get Assize " (version) " for Linux or macOS, or else in PowerShell."
+            pre.command { "curl -fsSL " (quote(&format!("{address}/install.sh"))) " | sh" }
+            pre.command { "irm " (quote(&format!("{address}/install.ps1"))) " | iex" }
         } @else {
-            "Get Assize: ask a member for the executable, or compile it in a clone of its source."
+            "Get Assize " (version) ". Ask a member for the executable, which is one file, or compile it in a clone of its source with Rust 1.95 or later."
             pre.command { "cargo install --locked --debug --path cli" }
         }
     }

@@ -28,7 +28,7 @@ pub const PUBLIC: Option<&str> = option_env!("ASSIZE_DEFAULT_RELEASE_URL");
 pub const CRATES: Option<&str> = option_env!("ASSIZE_DEFAULT_CRATES_URL");
 
 /// Returns the directory with the release's files, without a final slash.
-pub(super) fn address() -> Option<String> {
+pub fn address() -> Option<String> {
     let own = std::env::var("ASSIZE_RELEASE_URL").ok();
     let address = own.as_deref().or(PUBLIC)?;
     (!address.is_empty()).then(|| address.trim_end_matches('/').to_owned())

@@ -3,5 +3,9 @@
 pub(crate) mod advisories;
 pub(crate) mod bills;
 pub(crate) mod catalogue;
+mod divergence;
 pub(crate) mod failed_inputs;
+pub(crate) mod namesakes;
 pub(crate) mod outdated;
+mod recipe_text;
+pub(crate) mod subjects;

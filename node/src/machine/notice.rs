@@ -7,7 +7,7 @@ use fetch::FetchError;
 use protocol::{id::ActionId, key::AttesterKey, name::Name};
 use trust::verdict::Verdict;
 
-use super::Error;
+use super::{Error, inspect::namesakes::Namesake};
 use crate::realise::RealiseError;
 
 /// Something that the user should know, and that does not make an operation fail. All texts may
@@ -48,6 +48,8 @@ pub enum Notice<'n> {
         name: &'n Name,
         cause: &'n FetchError,
     },
+    /// A package was executed, although this machine has built one of that name before.
+    BuiltAgain(&'n Namesake),
     Disputed {
         action: &'n ActionId,
         name: &'n Name,

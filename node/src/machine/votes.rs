@@ -6,6 +6,7 @@ pub(crate) mod listings;
 pub(crate) mod packages;
 pub(crate) mod peers;
 pub(crate) mod producers;
+pub(crate) mod reproducing;
 pub(crate) mod roster;
 pub(crate) mod signing;
-pub(crate) mod subjects;
+pub(crate) mod summaries;

@@ -116,6 +116,7 @@ impl Drop for Club {
     fn drop(&mut self) {
         self.sandbox
             .shell("for socket in */node.sock; do assize --home ${socket%/*} node stop; done");
+        self.sandbox.shell("rm -f */dashboard.url");
     }
 }
 

@@ -19,6 +19,7 @@ macro_rules! on_each_host {
     )*};
 }
 
+mod audits;
 mod authors;
 mod builders;
 mod club;

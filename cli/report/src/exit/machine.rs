@@ -145,7 +145,7 @@ impl From<PackageError> for CliError {
             PackageError::NotStored(action) => with(Code::NotFound)
                 .hint(format!("run `assize fetch {action}`, and check the sources that it lists")),
             PackageError::Disputed(_) => with(Code::Disputed).hint(
-                "run `assize why` to see the votes, or `assize build` to find out who is right",
+                "run `assize why` to see the votes, or `assize audit reproduce` to find out who is right",
             ),
             PackageError::Pending => with(Code::Pending).hint(
                 "run `assize fetch --wait` to wait for more votes, \

@@ -5,6 +5,7 @@ use protocol::{key::AttesterKey, statement::Body};
 use report::{
     Context,
     exit::CliError,
+    internal::standings,
     output,
     statements::{describe, describe_invalidation, to_json},
 };
@@ -65,7 +66,7 @@ fn list_feeds(context: &Context) -> Result<(), CliError> {
         let reason = invalidation
             .map_or_else(String::new, |cause| format!("  {}", describe_invalidation(cause)));
         let statements = output::count(statements, "statement");
-        output::say(&format!("{key}  {name}  {statements}{reason}"))?;
+        output::say(&format!("{key}  {name}{reason}  {statements}"))?;
     }
     if context.json {
         output::json("feeds", &data)?;
@@ -77,6 +78,13 @@ fn list_statements(context: &Context, attester: &str, from: u64) -> Result<(), C
     let key = context.call().find_attester(attester)?;
     let store = context.machine.store()?;
     let status = attest::key_status(&store, &key)?;
+    let standings = standings::read(&context.call()).unwrap_or_default();
+    if let Some((name, standing)) = standings.get_key_value(attester) {
+        standing
+            .doubt()
+            .into_iter()
+            .for_each(|doubt| context.tell(&standings::named(name, doubt).paint()));
+    }
     for signed in store.statements(&key, from) {
         let signed = signed?;
         let seq = signed.statement().seq;

@@ -1,35 +1,41 @@
 //! `assize audit diff`: shows where the outputs of two attesters differ.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::Arc};
 
-use node::{judgement::TrustState, machine::Reach, substitute};
+use node::{internal::namesakes::Search, judgement::TrustState, machine::Reach, substitute};
 use protocol::name::Name;
 use report::{
     Context,
     comparison::{Pair, download},
     disputes::list_attesters,
     exit::{CliError, Code},
-    file, output,
+    file,
+    internal::namesakes,
+    output::{self, Line},
 };
 use serde_json::json;
+use store::Store;
 use trust::{
     audit::{ActionResult, Claimant, Dispute},
     roster::SELF,
 };
 use web::dashboard::page;
 
-use crate::args::ProjectArgs;
+use super::target::{Target, TargetArgs};
 
-/// Show where the outputs of two builders differ
+/// Maximum size of a source that is downloaded to explain a difference, in bytes.
+const DOWNLOAD_BYTES_MAX: u64 = 1 << 30;
+
+/// Show where the outputs or the inputs of two builds differ
 ///
-/// Missing outputs are downloaded from connected nodes. Downloading them for a comparison does not
-/// mean accepting them.
+/// If builders disagree, compares their outputs. Otherwise, compares the package's inputs with those
+/// of another build of its name: that of a builder, of the group, or an earlier one on this machine.
+/// Missing archives are downloaded, which does not mean accepting them.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize audit diff lua", "assize audit diff lua --html differences.html"))]
 pub(crate) struct Diff {
-    /// Attribute of the project, or action (`act:…`)
-    #[arg(value_name = "ATTR|act:…")]
-    target: String,
+    #[command(flatten)]
+    target: TargetArgs,
     /// Two builders to compare: names from `assize trust list`, `self`, or keys [default: the two
     /// results with the most builders]
     #[arg(long, value_name = "NAME", num_args = 2)]
@@ -40,8 +46,6 @@ pub(crate) struct Diff {
     /// Write a side-by-side comparison to an HTML file
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    #[command(flatten)]
-    project: ProjectArgs,
     /// Run without network access
     #[arg(long)]
     offline: bool,
@@ -51,17 +55,26 @@ impl Diff {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let store = context.machine.store()?;
         let call = context.call();
-        let action = call.find_action(&store, &self.project.get(), &self.target)?;
-        let judgement = call.judgement(&store, None)?;
-        let dispute = judgement.dispute(&action)?;
+        let target = self.target.find(context, &store)?;
+        let has_sides =
+            |action| target.trust.dispute(&action).is_ok_and(|dispute| dispute.sides.len() > 1);
+        if !target.action.is_some_and(has_sides)
+            && self.between.is_empty()
+            && self.html.is_none()
+            && compare_inputs(context, &store, &target)?
+        {
+            return Ok(());
+        }
+        let finding = target.finding(&store)?;
+        let (action, dispute, judgement) = (finding.action, finding.dispute(), &target.trust);
         let between = match &self.between[..] {
             [one, other] => Some((
-                claimed_result(context, &judgement, &dispute, one)?,
-                claimed_result(context, &judgement, &dispute, other)?,
+                claimed_result(context, judgement, dispute, one)?,
+                claimed_result(context, judgement, dispute, other)?,
             )),
             _ => None,
         };
-        let pair = Pair::select(&dispute, between, self.output)?;
+        let pair = Pair::select(dispute, between, self.output)?;
         let missing = pair.missing(&store);
         if !missing.is_empty() {
             let (node, _local) = call.node(&store, Reach::LocalNetwork)?;
@@ -83,12 +96,37 @@ impl Diff {
             let data = json!({ "action": action.to_string(), "output": pair.output, "difference": difference });
             output::json("difference", &data)?;
         } else {
+            context.tell(&output::plain(&format!("comparing the results of {}", finding.title())));
             output::say(&format!("--- {left}"))?;
             output::say(&format!("+++ {right}"))?;
             difference.to_string().lines().try_for_each(output::say)?;
         }
         Ok(())
     }
+}
+
+/// Prints how a package differs from a namesake. Returns `false` if it has none.
+fn compare_inputs(
+    context: &Context,
+    store: &Arc<Store>,
+    target: &Target,
+) -> Result<bool, CliError> {
+    let Some(package) = &target.package else { return Ok(false) };
+    let call = &context.call();
+    let (node, _local) = call.node(store, Reach::Peers)?;
+    let trust = &call.judgement(store, None)?;
+    let search =
+        Search { call, store, trust, node: node.as_ref(), download_max: DOWNLOAD_BYTES_MAX };
+    let mut places = [Search::voted, Search::earlier, Search::in_group].into_iter();
+    let namesake = places.find_map(|find| find(&search, package).transpose()).transpose()?;
+    let Some(namesake) = namesake else { return Ok(false) };
+    match context.json {
+        true => output::json("namesake", &namesake)?,
+        false => namesakes::whole(&namesake)
+            .into_iter()
+            .try_for_each(|line| Line::new(line).print_data())?,
+    }
+    Ok(true)
 }
 
 /// Returns the result that an attester claims for the action.

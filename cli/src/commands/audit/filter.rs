@@ -1,13 +1,14 @@
 //! Filters for the list of disagreements.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
-use node::judgement::{TrustState, displayed_name};
-use protocol::{glob::Glob, id::ActionId, key::AttesterKey, name::Name};
+use node::judgement::TrustState;
+use protocol::{glob::Glob, key::AttesterKey, name::Name};
 use report::{
     Context, compat,
-    disputes::{Disagreement, Equivocator, equivocations},
+    disputes::{Equivocator, equivocations},
     exit::CliError,
+    internal::findings::{self, Finding},
 };
 use serde::Serialize;
 use store::Store;
@@ -70,7 +71,7 @@ impl From<Severity> for SeverityArg {
 #[derive(Serialize)]
 pub(super) struct Findings {
     pub(super) equivocations: Vec<Equivocator>,
-    pub(super) disputes: Vec<Disagreement>,
+    pub(super) disputes: Vec<Finding>,
 }
 
 impl Filter {
@@ -82,18 +83,11 @@ impl Filter {
     ) -> Result<Findings, CliError> {
         let call = context.call();
         let judgement = call.judgement(store, None)?;
-        let mut disputes = Vec::new();
-        for action in suspects(store)? {
-            let dispute = judgement.dispute(&action)?;
-            if !dispute.severities.is_empty() {
-                let package = displayed_name(store, &action)?;
-                disputes.push(Disagreement { action: action.to_string(), package, dispute });
-            }
-        }
+        let mut disputes = findings::all(store, &judgement)?;
+        findings::add_labels(&call, store, &judgement, &mut disputes)?;
         let mut found = Findings { equivocations: equivocations(&judgement, store)?, disputes };
         let attester = self.attester.as_deref().map(|text| call.find_attester(text)).transpose()?;
         self.retain_matching(&judgement, attester, &mut found);
-        found.disputes.sort_by_key(Disagreement::order);
         Ok(found)
     }
 
@@ -116,27 +110,19 @@ impl Filter {
             is_severe(SeverityArg::Equivocation)
                 && is_meant(equivocator.who.as_ref(), Some(equivocator.key))
         });
-        found.disputes.retain(|Disagreement { package, dispute, .. }| {
+        found.disputes.retain(|finding| {
+            let dispute = finding.dispute();
+            let whole = finding.part_of.as_ref().map(|label| label.package.as_str());
+            let mut names = whole.into_iter().chain([finding.disagreement.package.as_str()]);
             is_severe(dispute.severity().into())
                 && self.since.is_none_or(|since| Day::from_time(dispute.last) >= since)
                 && self
                     .package
                     .as_ref()
-                    .is_none_or(|glob| glob.matches(package.as_str().as_bytes()))
+                    .is_none_or(|glob| names.any(|name| glob.matches(name.as_bytes())))
                 && dispute
                     .claimants()
                     .any(|(claimant, _)| is_meant(claimant.voter.as_ref(), claimant.key))
         });
     }
-}
-
-/// Returns all actions that attesters could disagree about: those with conflicting claims, and
-/// those executed on this machine. The latter are included because a local execution can refute a
-/// claim or expose a copied result.
-fn suspects(store: &Store) -> Result<BTreeSet<ActionId>, CliError> {
-    let mut suspects: BTreeSet<_> = store.disputed_actions()?.into_iter().collect();
-    for built in store.realisations()? {
-        suspects.insert(built?.action);
-    }
-    Ok(suspects)
 }

@@ -1,11 +1,6 @@
 //! `assize audit list`: lists disagreements.
 
-use report::{
-    Context,
-    disputes::{disagreement, equivocation},
-    exit::CliError,
-    output,
-};
+use report::{Context, disputes::equivocation, exit::CliError, output};
 
 use super::filter::Filter;
 
@@ -27,7 +22,7 @@ impl List {
             .equivocations
             .iter()
             .try_for_each(|equivocator| equivocation(equivocator).print_data())?;
-        found.disputes.iter().try_for_each(|dispute| disagreement(dispute).print_data())?;
+        found.disputes.iter().try_for_each(|finding| finding.line().print_data())?;
         let n = found.equivocations.len() + found.disputes.len();
         let count = output::count(n, "disagreement");
         context.tell(&match found.disputes.first() {

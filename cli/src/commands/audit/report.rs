@@ -9,7 +9,7 @@ use node::judgement::displayed_name;
 use protocol::{evidence::Evidence, statement::Body};
 use report::{
     Context,
-    disputes::{Disagreement, describe, equivocation},
+    disputes::equivocation,
     exit::CliError,
     file,
     output::{self, Line},
@@ -36,8 +36,7 @@ impl Report {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let store = context.machine.store()?;
         let found = self.filter.find_matching(context, &store)?;
-        let actions =
-            found.disputes.iter().filter_map(|disagreement| disagreement.action.parse().ok());
+        let actions = found.disputes.iter().map(|finding| finding.action);
         let keys = found.equivocations.iter().map(|equivocator| equivocator.key);
         let items = node::evidence::collect(&store, actions, keys)?;
         let evidence = node::evidence::encode(&items);
@@ -101,9 +100,9 @@ fn html(found: &Findings, equivocations: &[Line], evidence: &[u8]) -> String {
             h2 { "Keys that signed contradicting statements" }
             (page::lines(equivocations))
         }
-        @for Disagreement { action, package, dispute } in &found.disputes {
-            h2 { (Plain(package.as_str())) }
-            (page::lines(&describe(action, package, dispute)))
+        @for finding in &found.disputes {
+            h2 { (Plain(finding.title())) }
+            (page::lines(&finding.lines()))
         }
         @if n > 0 {
             h2 { "Signed statements" }

@@ -10,6 +10,7 @@ use std::{
 };
 
 use node::{
+    internal::{listings::Label, reproducing},
     machine::Reach,
     rebuild::{RebuildError, Rebuilder, Subject},
 };
@@ -19,6 +20,7 @@ use report::{
     disputes::describe_result,
     exit::{CliError, Code},
     file,
+    internal::{packages, standings},
     output::{self, Style},
     rebuild::rebuild_error,
     statements::describe_invalidation,
@@ -30,18 +32,18 @@ use trust::{
 };
 
 use self::traces::{Comparison, Tracer, read_trace};
-use crate::args::ProjectArgs;
+use super::target::{Target, TargetArgs};
 
 /// Build an action again on this machine, and show who got the same result
 ///
-/// Signs the result unless it is private. Exits with 0 if the build succeeds, with 100 if it fails,
+/// The recipe comes from the project or the group's set, or else from a peer. The inputs of the step
+/// are downloaded if they are accepted, and built otherwise. Signs the result unless it is private. Exits with 0 if the build succeeds, with 100 if it fails,
 /// and with 104 if the results differ between executions.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize audit reproduce lua", "assize audit reproduce lua --times 3"))]
 pub(crate) struct Reproduce {
-    /// Attribute of the project, or action (`act:…`)
-    #[arg(value_name = "ATTR|act:…")]
-    target: String,
+    #[command(flatten)]
+    target: TargetArgs,
     /// Also ask rebuilders for their votes, which may arrive later
     #[arg(long, conflicts_with = "offline")]
     ask: bool,
@@ -58,8 +60,6 @@ pub(crate) struct Reproduce {
     /// Compare with a trace from another machine, and show the first host call that differs
     #[arg(long, value_name = "FILE")]
     trace: Vec<PathBuf>,
-    #[command(flatten)]
-    project: ProjectArgs,
     /// Run without network access
     #[arg(long)]
     offline: bool,
@@ -69,8 +69,12 @@ impl Reproduce {
     pub(super) fn run(self, context: &Context, kind: &str) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
         let call = context.call();
-        let action = call.find_action(&store, &self.project.get(), &self.target)?;
+        let target = self.target.find(context, &store)?;
         let (node, _local) = call.node(&store, Reach::LocalNetwork)?;
+        let limits = context.machine.config()?.watch.limits;
+        let rebuilder = call.rebuilder(&store, node.clone(), limits)?;
+        let subject = subject(context, &rebuilder, &target)?;
+        let action = *subject.id();
         if self.ask
             && let Some(node) = &node
         {
@@ -82,11 +86,9 @@ impl Reproduce {
             .iter()
             .map(|path| Ok((path.as_path(), read_trace(path, &action)?)))
             .collect::<Result<Vec<_>, CliError>>()?;
-        let rebuilder = call.rebuilder(&store, node, context.machine.config()?.watch.limits)?;
-        // An attribute belongs to the user's own project, so its sources may be private.
-        let is_own = !self.target.starts_with("act:");
-        let (subject, result) = execute(context, &rebuilder, &action, is_own, self.times)?;
-        let dispute = call.judgement(&store, None)?.dispute(&action)?;
+        let result = execute(context, &rebuilder, &subject, self.times)?;
+        let trust = call.judgement(&store, None)?;
+        let dispute = trust.dispute(&action)?;
         let tracer = Tracer { context, rebuilder: &rebuilder, subject: &subject, action: &action };
         let comparisons = self.compare_traces(&tracer, &traces)?;
         if let Some(to) = &self.output {
@@ -99,6 +101,13 @@ impl Reproduce {
         match context.json {
             true => output::json(kind, &reproduced.to_json(&action))?,
             false => reproduced.print()?,
+        }
+        let wrong = reproduced.attesters.iter().filter(|(_, support)| support.is_wrong());
+        for (name, _) in wrong.filter(|_| !context.json) {
+            let advice = standings::distrust(&call, &trust, name)?;
+            output::print_error(&output::hint(&format!(
+                "unless {name} retracts that result, {advice}"
+            )));
         }
         Ok(match reproduced.result {
             Some(ActionResult::Built(_)) => ExitCode::SUCCESS,
@@ -125,29 +134,47 @@ impl Reproduce {
     }
 }
 
+/// Returns the action with its recipe, and gets the inputs of a package's step.
+fn subject(context: &Context, rebuilder: &Rebuilder, target: &Target) -> Result<Subject, CliError> {
+    let call = context.call();
+    let step = target.package.as_ref().and_then(|package| match target.action {
+        Some(action) => Some((package, package.step_with_action(&action)?.derivation)),
+        None => Some((package, package.root()?.derivation)),
+    });
+    let Some((package, step)) = step else {
+        let action = target.finding(rebuilder.store())?.action;
+        return call
+            .block_on(rebuilder.find(action))?
+            .map_err(|error| rebuild_error(&action, &error));
+    };
+    let subject = reproducing::prepare(&call, rebuilder.store(), package, &step)?;
+    let title = packages::title(&Label::new(package, &target.action.unwrap_or(*subject.id())));
+    if target.action.is_some_and(|action| action != *subject.id()) {
+        context.tell(&output::plain(&format!(
+            "note: this machine has got other inputs for {title} than its builders"
+        )));
+    } else if package.total > 1 {
+        context.tell(&output::plain(&format!(
+            "reproducing one of the {} steps of {title}",
+            package.total
+        )));
+    }
+    Ok(subject)
+}
+
 /// Executes an action several times. The result is `None` if the executions differ.
 fn execute(
     context: &Context,
     rebuilder: &Rebuilder,
-    action: &ActionId,
-    is_own: bool,
+    subject: &Subject,
     times: u32,
-) -> Result<(Subject, Option<ActionResult>), CliError> {
-    let (subject, rebuilt) = context
-        .call()
-        .block_on(async {
-            let found = rebuilder.find(*action).await?;
-            let subject = if is_own { found.into_own() } else { found };
-            let often = if times == 1 { "once".into() } else { format!("{times} times") };
-            context.tell(&format!("executing {} {often}", subject.name()));
-            let rebuilt = rebuilder.reproduce(subject.clone(), times, &|_| ()).await;
-            Ok::<_, RebuildError>((subject, rebuilt))
-        })?
-        .map_err(|error| rebuild_error(action, &error))?;
-    match rebuilt {
-        Ok(rebuilt) => Ok((subject, rebuilt.action_result())),
-        Err(RebuildError::Unstable) => Ok((subject, None)),
-        Err(error) => Err(rebuild_error(action, &error)),
+) -> Result<Option<ActionResult>, CliError> {
+    let often = if times == 1 { "once".into() } else { format!("{times} times") };
+    context.tell(&format!("executing {} {often}", subject.name()));
+    match context.call().block_on(rebuilder.reproduce(subject.clone(), times, &|_| ()))? {
+        Ok(rebuilt) => Ok(rebuilt.action_result()),
+        Err(RebuildError::Unstable) => Ok(None),
+        Err(error) => Err(rebuild_error(subject.id(), &error)),
     }
 }
 
@@ -199,12 +226,6 @@ impl Reproduced<'_> {
             .iter()
             .flat_map(Comparison::lines)
             .try_for_each(|line| output::say(&line))?;
-        if let Some((name, _)) = self.attesters.iter().find(|(_, support)| support.is_wrong()) {
-            output::print_error(&format!(
-                "{}: run `assize trust remove {name}` to stop trusting {name}; a builder can withdraw a wrong result with `assize attest retract`",
-                Style::Hint.paint("hint")
-            ));
-        }
         Ok(())
     }
 }

@@ -1,33 +1,26 @@
 //! `assize audit show`: shows all statements about an action.
 
-use node::judgement::displayed_name;
 use report::{
     Context,
-    disputes::{Disagreement, describe},
     exit::{CliError, Code},
-    output::{self, Line, Style},
+    output::{self, Line},
 };
 
-use crate::args::ProjectArgs;
+use super::target::TargetArgs;
 
 /// Show all statements about an action
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize audit show lua", "assize audit show lua --json"))]
 pub(crate) struct Show {
-    /// Attribute of the project, or action (`act:…`)
-    #[arg(value_name = "ATTR|act:…")]
-    target: String,
     #[command(flatten)]
-    project: ProjectArgs,
+    target: TargetArgs,
 }
 
 impl Show {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let store = context.machine.store()?;
-        let call = context.call();
-        let action = call.find_action(&store, &self.project.get(), &self.target)?;
-        let dispute = call.judgement(&store, None)?.dispute(&action)?;
-        let package = displayed_name(&store, &action)?;
+        let finding = self.target.find(context, &store)?.finding(&store)?;
+        let (action, dispute) = (finding.action, finding.dispute());
         if dispute.sides.is_empty() {
             let what = format!("there are no statements about {action}");
             return Err(CliError::new(Code::NotFound, what).hint(
@@ -41,15 +34,12 @@ impl Show {
             ));
         }
         if context.json {
-            let data = Disagreement { action: action.to_string(), package, dispute };
-            return Ok(output::json("dispute", &data)?);
+            return Ok(output::json("dispute", &finding)?);
         }
-        describe(&action, &package, &dispute).iter().try_for_each(Line::print_data)?;
+        finding.lines().iter().try_for_each(Line::print_data)?;
         if !dispute.severities.is_empty() {
-            output::print_error(&format!(
-                "{}: run `assize audit diff {action}` to compare the outputs, or `assize audit reproduce {action}` to find out who is right",
-                Style::Hint.paint("hint")
-            ));
+            let hint = "run `assize audit diff` to compare the outputs, or `assize audit reproduce` to find out who is right";
+            output::print_error(&output::hint(&context.hints.complete(hint)));
         }
         Ok(())
     }

@@ -13,13 +13,14 @@ use std::{
 use node::{
     Machine,
     internal::{Lookout, Records, node_settings},
-    judgement::{TrustState, displayed_name},
+    judgement::TrustState,
     machine::Call,
 };
 use platform::process;
 use report::{
-    disputes::{self, Disagreement},
+    disputes,
     exit::{CliError, Code},
+    internal::findings::{self, Finding},
     output::{self, Line},
 };
 use serde::{Deserialize, Serialize};
@@ -56,9 +57,9 @@ pub(super) fn raise(
     log: impl Fn(&str),
 ) -> Result<(), CliError> {
     let Some(trust) = lookout.step(call, store)? else { return Ok(()) };
-    let found = findings(store, &trust, lookout)?;
     let file = file(call.machine.home());
     let known = file.read_or_discard::<Alert>()?;
+    let found = texts(call, store, &trust, lookout, &known)?;
     found.iter().filter(|(id, _)| !known.contains_key(*id)).for_each(|(_, text)| log(text));
     if !found.iter().eq(known.iter().map(|(id, alert)| (id, &alert.text))) {
         file.change::<Alert, _>(|all| {
@@ -72,10 +73,12 @@ pub(super) fn raise(
     Ok(())
 }
 
-fn findings(
-    store: &Store,
+fn texts(
+    call: &Call,
+    store: &Arc<Store>,
     trust: &TrustState,
     lookout: &Lookout,
+    known: &BTreeMap<String, Alert>,
 ) -> Result<BTreeMap<String, String>, CliError> {
     let text = |line: Line| {
         output::plain(&String::from_iter(line.parts.into_iter().map(|(_, text)| text)))
@@ -84,12 +87,19 @@ fn findings(
     for voter in disputes::equivocations(trust, store)?.iter().filter(|found| found.who.is_some()) {
         found.insert(format!("equivocation {}", voter.key), text(disputes::equivocation(voter)));
     }
-    for (action, dispute) in lookout.disputes.iter().take(ALERTS_MAX) {
-        let package = displayed_name(store, action)?;
-        let disagreement =
-            Disagreement { action: action.to_string(), package, dispute: dispute.clone() };
-        let id = format!("{} {action}", disputes::severity_name(dispute.severity()));
-        found.insert(id, text(disputes::disagreement(&disagreement)));
+    let disputes = lookout.disputes.iter().take(ALERTS_MAX);
+    let disputes = disputes.map(|(action, dispute)| Finding::new(store, *action, dispute.clone()));
+    let mut disputes = disputes.collect::<Result<Vec<_>, _>>()?;
+    let id = |finding: &Finding| {
+        format!("{} {}", disputes::severity_name(finding.dispute().severity()), finding.action)
+    };
+    // The search for names is costly, so it is repeated only for a new disagreement.
+    if disputes.iter().any(|finding| !known.contains_key(&id(finding))) {
+        findings::add_labels(call, store, trust, &mut disputes)?;
+        found.extend(disputes.iter().map(|finding| (id(finding), text(finding.line()))));
+    } else {
+        found
+            .extend(disputes.iter().map(|finding| (id(finding), known[&id(finding)].text.clone())));
     }
     Ok(found)
 }

@@ -4,235 +4,262 @@ use std::{collections::BTreeMap, process::ExitCode, sync::Arc};
 
 use node::{
     control::NodeClient,
-    eval::Evaluation,
-    judgement::{TrustState, package_name},
-    machine::{Call, list_sources, ran_without_outputs, single_root},
-    substitute,
+    internal::{
+        listings::Label,
+        namesakes::{Namesake, Search},
+        needs_own_vote,
+        packages::{JudgedPackage, Status, Step},
+    },
+    judgement::package_name,
+    machine::{Call, list_sources, ran_without_outputs},
 };
 use protocol::id::ActionId;
 use report::{
     Context,
     exit::{CliError, Code},
-    output::{self, Line, Style},
+    internal::{
+        findings, namesakes, packages,
+        standings::{self, BuilderStanding},
+    },
+    output::{self, Line},
     provenance,
     verdict::{exit_code, explain, mark, next_step},
 };
 use serde_json::{Value, json};
 use store::Store;
-use trust::{
-    resolve::{NodeState, OutputSource, Resolution},
-    verdict::{Outcome, Verdict},
-};
+use trust::verdict::{Outcome, Verdict};
 
-pub(super) fn explain_package(
-    context: &Context,
-    call: &Call,
-    store: &Arc<Store>,
-    judgement: &TrustState,
-    evaluation: &Evaluation,
-    attribute: &str,
-    all: bool,
-) -> Result<ExitCode, CliError> {
-    let only = single_root(evaluation, attribute)?;
-    let prebuilt = &only.about.prebuilt;
-    if let Some(origin) = prebuilt.as_ref().filter(|_| !context.json) {
-        let note = format!("prebuilt: {origin}. Votes do not prove that it matches its source");
-        output::say(&output::plain(&note))?;
-    }
-    let remote = call.cluster_results(store, evaluation)?;
-    let action = match all {
-        true => None,
-        false => judgement.resolve_action(&evaluation.derivations, only.derivation)?,
-    };
-    let Some(action) = action else {
-        return print_all(context, &context.machine.resolve(judgement, evaluation)?, &remote, all);
-    };
-    let package = only.name.clone();
-    let verdict = judgement.judge(&action, &package)?;
-    let action = action.id();
-    if context.json {
-        let data = json!({ "action": action.to_string(), "package": package, "prebuilt": prebuilt, "verdict": verdict });
-        print_json(context, store, &action, data)?;
-    } else {
-        explain(&action, &package, &verdict).iter().try_for_each(Line::print_data)?;
-        print_next_step(context, store, &action, &verdict)?;
-    }
-    Ok(exit_code(&verdict.outcome))
+use super::steps::{by_cluster, print_all};
+
+/// Maximum size of a source that is downloaded to explain a difference, in bytes.
+const DOWNLOAD_BYTES_MAX: u64 = 32 << 20;
+
+const AUDIT_HINT: &str = "run `assize audit diff` to see what differs, and `assize audit reproduce` to find out who is right";
+
+pub(super) struct Explainer<'e> {
+    pub(super) context: &'e Context,
+    pub(super) call: &'e Call,
+    pub(super) store: &'e Arc<Store>,
+    /// `true` to list all steps.
+    pub(super) all: bool,
 }
 
-fn print_json(
-    context: &Context,
-    store: &Arc<Store>,
-    action: &ActionId,
-    mut data: Value,
-) -> Result<(), CliError> {
-    if let Some(url) = context.call().executor_of(store, action)? {
-        data["executor"] = url.into();
-    }
-    Ok(output::json("why", &data)?)
-}
-
-fn by_cluster(url: &str) -> String {
-    output::plain(&format!("executed by your cluster {url}; not a vote"))
-}
-
-fn print_next_step(
-    context: &Context,
-    store: &Arc<Store>,
-    action: &ActionId,
-    verdict: &Verdict,
-) -> Result<(), CliError> {
-    let call = context.call();
-    if let Some(url) = call.executor_of(store, action)? {
-        output::say(&by_cluster(&url))?;
-    } else if verdict.accepted().is_none() && ran_without_outputs(store, action)? {
-        context.tell(&format!(
-            "the action was executed here, but has no outputs; run `assize log {action}` to see its log"
-        ));
-    } else if matches!(verdict.outcome, Outcome::Pending | Outcome::Untrusted)
-        && context.machine.group()?.is_some()
-    {
-        context
-            .tell(&output::hint("run `assize group show` to see when each member has last voted"));
-    } else if let Some(next) =
-        next_step(verdict, NodeClient::connect(context.machine.home()).is_ok())
-    {
-        if let Ok(node) = NodeClient::connect(context.machine.home()) {
-            call.report_absent(&node)?;
-        }
-        let next = context.hints.complete(&next);
-        output::print_error(&format!("{}: {next}", Style::Hint.paint("hint")));
-    }
-    Ok(())
-}
-
-/// Explains the verdict on an action, and on the actions that it was built from. Shows only those
-/// that are not accepted, unless `all` is set.
-pub(super) fn explain_action(
-    context: &Context,
-    call: &Call,
-    store: &Arc<Store>,
-    trust: &TrustState,
-    root: ActionId,
-    all: bool,
-) -> Result<ExitCode, CliError> {
-    let node = NodeClient::connect(context.machine.home()).ok();
-    let mut judged = call.judge_provenance(store, node, trust, root)?;
-    let sources = list_sources(trust, std::mem::take(&mut judged.sources))?;
-    let verdict = &judged.verdicts[&root];
-    let package = package_name(store, &root)?;
-    if context.json {
-        let open: BTreeMap<_, _> =
-            judged.open_verdicts().iter().map(|(id, verdict)| (id.to_string(), *verdict)).collect();
-        print_json(
-            context,
-            store,
-            &root,
-            json!({
-                "action": root.to_string(),
-                "package": package,
-                "verdict": verdict,
-                "accepted": judged.outputs.is_some(),
-                "open": open,
-                "sources": sources,
-            }),
-        )?;
-    } else {
-        explain(&root, &package, verdict).iter().try_for_each(Line::print_data)?;
-        let others = match all {
-            true => judged.verdicts.iter().map(|(id, verdict)| (*id, verdict)).collect(),
-            false => judged.open_verdicts(),
+impl Explainer<'_> {
+    pub(super) fn package(&self, package: &JudgedPackage) -> Result<ExitCode, CliError> {
+        let Self { context, call, store, all } = *self;
+        let Some(deciding) = package.deciding_step() else { return Ok(Code::Pending.into()) };
+        let prebuilt = package.root().and_then(|root| root.about.prebuilt.as_ref());
+        let has_inputs = |last: &&Step| {
+            package.steps.iter().all(|step| step.source.is_some() || step.action == last.action)
         };
-        for (id, verdict) in others.into_iter().filter(|(id, _)| *id != root) {
-            let (style, sign, _) = mark(&verdict.outcome);
-            output::say(&format!("{} {id}: {verdict}", style.paint(sign)))?;
+        let last = package.last_step().filter(has_inputs);
+        let namesake = self.namesake(package)?;
+        if !context.json {
+            self.print_opening(
+                package,
+                deciding,
+                !all && (last.is_some() || deciding.is_contested()),
+            )?;
+            let origin = prebuilt.map(|origin| {
+                format!("prebuilt: {origin}. Votes do not prove that it matches its source")
+            });
+            let lines = origin.into_iter().chain(namesake.iter().flat_map(namesakes::brief));
+            lines.map(Line::new).try_for_each(|line| line.print_data())?;
         }
-        let gaps = provenance::gaps(&judged);
-        gaps.iter()
-            .chain(&provenance::describe(&sources))
-            .try_for_each(|line| output::say(line))?;
-        print_next_step(context, store, &root, verdict)?;
-    }
-    Ok(match (&judged.outputs, &verdict.outcome) {
-        // The action has enough votes, but its inputs do not.
-        (None, Outcome::Accepted { .. }) => Code::Pending.into(),
-        (_, outcome) => exit_code(outcome),
-    })
-}
-
-/// Maximum number of dependencies that are listed without `--all`.
-const LISTED_MAX: usize = 8;
-
-/// Prints the status of the derivations, and a summary of the remaining work. Without `all`, a
-/// long list is reduced to the roots and the first builds that can begin.
-fn print_all(
-    context: &Context,
-    resolution: &Resolution,
-    remote: &[node::machine::ClusterResult],
-    all: bool,
-) -> Result<ExitCode, CliError> {
-    if context.json {
-        let mut data = json!(resolution);
-        if !remote.is_empty() {
-            data["cluster"] = json!(remote);
+        let code = match last.filter(|_| !all) {
+            Some(last) => {
+                let data = json!({
+                    "action": last.action.to_string(),
+                    "package": last.name,
+                    "version": package.version(),
+                    "status": package.status(),
+                    "prebuilt": prebuilt,
+                    "verdict": last.verdict,
+                    "namesake": namesake,
+                });
+                self.print_json(&last.action, data)?;
+                exit_code(&last.verdict.outcome)
+            }
+            None if !all && !context.json && deciding.is_contested() => {
+                exit_code(&deciding.verdict.outcome)
+            }
+            None => {
+                let resolution =
+                    call.machine.resolve(&call.judgement(store, None)?, &package.evaluation)?;
+                print_all(
+                    context,
+                    &resolution,
+                    &call.cluster_results(store, &package.evaluation)?,
+                    all,
+                )?
+            }
+        };
+        match namesake {
+            _ if context.json => {}
+            _ if package.status().is_contested() => self.hint(AUDIT_HINT),
+            Some(found) if namesakes::is_long(&found) => {
+                self.hint("run `assize audit diff` to see all differences")
+            }
+            Some(_) => {}
+            None if last.is_some() && !all => {
+                self.print_next_step(&deciding.action, &deciding.verdict)?
+            }
+            None => {}
         }
-        output::json("resolution", &data)?;
+        Ok(if package.status() == Status::Disputed { Code::Disputed.into() } else { code })
     }
-    let remote =
-        BTreeMap::from_iter(remote.iter().map(|result| (result.derivation, &result.executor)));
-    let names: BTreeMap<_, _> =
-        resolution.nodes.iter().map(|node| (node.derivation, &node.name)).collect();
-    let mut execute = 0;
-    let mut code = ExitCode::SUCCESS;
-    let is_whole = all || resolution.nodes.len() <= LISTED_MAX;
-    let mut listed = 0;
-    for node in &resolution.nodes {
-        let todo = if node.fetch { "fetch" } else { "build" };
-        let line = match &node.state {
-            NodeState::Accepted { by: OutputSource::Local, .. } => {
-                format!("{}  {}", Style::Good.paint("built here"), node.name)
+
+    /// Prints the verdict on a step and its reason. `has_votes` adds the policy and the votes.
+    fn print_opening(
+        &self,
+        package: &JudgedPackage,
+        step: &Step,
+        has_votes: bool,
+    ) -> Result<(), CliError> {
+        let mut details = explain(&step.action, &step.name, &step.verdict);
+        let mut first = details.remove(0);
+        first.parts.truncate(1);
+        if package.is_overruled() {
+            let (style, word) = packages::mark(Status::Disputed);
+            first = Line::styled(style, word);
+        }
+        let name = match package.root() {
+            Some(root) if package.installed.is_none() => root.name.to_string(),
+            _ => Label::new(package, &step.action).package,
+        };
+        first.and(format!("  {name}  {}", step.action)).print_data()?;
+        Line::new(packages::reason(package, step)).print_data()?;
+        let trust = self.call.judgement(self.store, None)?;
+        let standings = standings::all(&trust, &findings::contradictions(self.store, &trust)?);
+        for name in step.voters().chain(step.dissenters()) {
+            let fault = standings.get(name).and_then(BuilderStanding::fault);
+            fault.into_iter().try_for_each(|fault| standings::named(name, fault).print_data())?;
+        }
+        Ok(details.iter().filter(|_| has_votes).try_for_each(Line::print_data)?)
+    }
+
+    /// Looks for a build of the same name that has the missing votes, or that was made here.
+    fn namesake(&self, package: &JudgedPackage) -> Result<Option<Namesake>, CliError> {
+        let Self { call, store, .. } = *self;
+        let status = package.status();
+        if !matches!(status, Status::Pending | Status::Untrusted | Status::BuiltHere) {
+            return Ok(None);
+        }
+        let node = self.node().filter(|_| !call.machine.offline);
+        let trust = &call.judgement(store, None)?;
+        let search =
+            Search { call, store, trust, node: node.as_ref(), download_max: DOWNLOAD_BYTES_MAX };
+        Ok(match search.voted(package)? {
+            None if package.last_step().is_none_or(|last| last.outputs.is_none()) => {
+                search.earlier(package)?
             }
-            NodeState::Accepted { by: OutputSource::Quorum, verdict, .. } => {
-                format!("{}  {}: {verdict}", Style::Good.paint("accepted"), node.name)
-            }
-            NodeState::Execute { verdict, .. } => {
-                execute += usize::from(!remote.contains_key(&node.derivation));
-                code = exit_code(&verdict.outcome);
-                format!("{}  {}: {verdict}", Style::Busy.paint(&format!("to {todo}")), node.name)
-            }
-            NodeState::Blocked { on } => {
-                let on: Vec<_> = on
-                    .iter()
-                    .take(5)
-                    .filter_map(|id| names.get(id))
-                    .map(|name| name.as_str())
-                    .collect();
-                format!(
-                    "{}  {}: waits for {}",
-                    Style::Dim.paint("to build"),
-                    node.name,
-                    on.join(", ")
+            found => found,
+        })
+    }
+
+    /// Explains the verdict on an action, and on the actions that it was built from. `is_brief`
+    /// leaves out the sources of a known package.
+    pub(super) fn action(
+        &self,
+        root: ActionId,
+        package: Option<&JudgedPackage>,
+        is_brief: bool,
+    ) -> Result<ExitCode, CliError> {
+        let Self { context, call, store, all } = *self;
+        let known = package.and_then(|package| Some((package, package.step_with_action(&root)?)));
+        let is_last =
+            |package: &&JudgedPackage| package.last_step().is_some_and(|last| last.action == root);
+        if let Some(package) = package.filter(is_last).filter(|_| is_brief && !all && !context.json)
+        {
+            return self.package(package);
+        }
+        let (mut judged, name) = match known {
+            Some((package, step)) => (package.provenance(step), step.name.clone()),
+            None => {
+                call.require_whole_feeds(store)?;
+                let trust = call.judgement(store, None)?;
+                (
+                    call.judge_provenance(store, self.node(), &trust, root)?,
+                    package_name(store, &root)?,
                 )
             }
         };
-        let line = remote.get(&node.derivation).map_or(line, |url| {
-            format!("{}  {}: {}", Style::Busy.paint("built"), node.name, by_cluster(url))
+        let sources =
+            list_sources(&call.judgement(store, None)?, std::mem::take(&mut judged.sources))?;
+        let verdict = &judged.verdicts[&root];
+        let open = judged.open_verdicts();
+        let data = json!({
+            "action": root.to_string(),
+            "package": name,
+            "verdict": verdict,
+            "accepted": judged.outputs.is_some(),
+            "open": BTreeMap::from_iter(open.iter().map(|(id, verdict)| (id.to_string(), *verdict))),
+            "sources": sources,
         });
-        let is_next = matches!(node.state, NodeState::Execute { .. }) && listed < LISTED_MAX;
-        if !context.json && (is_whole || node.root || is_next) {
-            output::say(&line)?;
-            listed += 1;
+        self.print_json(&root, data)?;
+        if !context.json {
+            match known {
+                Some((package, step)) => self.print_opening(package, step, true)?,
+                None => explain(&root, &name, verdict).iter().try_for_each(Line::print_data)?,
+            }
+            let is_shown =
+                |(id, _): &(&ActionId, &Verdict)| **id != root && (all || open.contains_key(*id));
+            for (id, verdict) in judged.verdicts.iter().filter(is_shown) {
+                let (style, sign, _) = mark(&verdict.outcome);
+                let step = package.and_then(|package| package.step_with_action(id));
+                let step = step.map(|step| format!("{} ", step.name)).unwrap_or_default();
+                output::say(&format!("{} {step}{id}: {verdict}", style.paint(sign)))?;
+            }
+            let gaps = provenance::gaps(&judged);
+            gaps.iter()
+                .chain(&provenance::describe(&sources))
+                .try_for_each(|line| output::say(line))?;
+            self.print_next_step(&root, verdict)?;
         }
+        Ok(match (&judged.outputs, &verdict.outcome) {
+            // The action has enough votes, but its inputs do not.
+            (None, Outcome::Accepted { .. }) => Code::Pending.into(),
+            (_, outcome) => exit_code(outcome),
+        })
     }
-    let bytes = substitute::total(&resolution.download);
-    context.tell(&format!(
-        "{execute} to execute now; {} to download, {}",
-        output::count(resolution.download.len(), "archive"),
-        output::bytes(bytes)
-    ));
-    if !context.json && listed < resolution.nodes.len() {
-        let total = resolution.nodes.len();
-        context.tell(&output::hint(&format!("add `--all` to list all {total} derivations")));
+
+    fn node(&self) -> Option<NodeClient> {
+        NodeClient::connect(self.store.home()).ok()
     }
-    Ok(code)
+
+    /// Does nothing without `--json`.
+    fn print_json(&self, action: &ActionId, mut data: Value) -> Result<(), CliError> {
+        if !self.context.json {
+            return Ok(());
+        }
+        if let Some(url) = self.call.executor_of(self.store, action)? {
+            data["executor"] = url.into();
+        }
+        Ok(output::json("why", &data)?)
+    }
+
+    fn hint(&self, text: &str) {
+        output::print_error(&output::hint(&self.context.hints.complete(text)));
+    }
+
+    fn print_next_step(&self, action: &ActionId, verdict: &Verdict) -> Result<(), CliError> {
+        let Self { context, call, store, .. } = *self;
+        let lacks_votes = matches!(verdict.outcome, Outcome::Pending | Outcome::Untrusted);
+        let node = self.node();
+        if let Some(url) = call.executor_of(store, action)? {
+            output::say(&by_cluster(&url))?;
+        } else if verdict.accepted().is_none() && ran_without_outputs(store, action)? {
+            context.tell(&format!(
+                "the action was executed here, but has no outputs; run `assize log {action}` to see its log"
+            ));
+        } else if lacks_votes && !needs_own_vote(verdict) && context.machine.group()?.is_some() {
+            context.tell(&output::hint(
+                "run `assize group show` to see when each member has last voted",
+            ));
+        } else if let Some(next) = next_step(verdict, node.is_some()) {
+            node.iter().try_for_each(|node| call.report_absent(node))?;
+            self.hint(&next);
+        }
+        Ok(())
+    }
 }

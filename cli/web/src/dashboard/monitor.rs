@@ -1,22 +1,33 @@
 //! The state of a node's store, key and rebuilder, for the dashboard, `/health` and `/metrics`.
 
-use std::sync::Arc;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use node::{Machine, attest, control, running};
 use platform::files::free_space;
 use report::{exit::CliError, output, statements::describe_invalidation};
 use store::Store;
-use trust::{audit::Severity, key_status::Invalidation, roster::SELF};
+use trust::{key_status::Invalidation, roster::SELF};
 
 use super::{
     Live,
+    board::{Board, Catalogue},
     results::outcome_name,
-    survey::{Survey, Surveyor},
+    survey::Survey,
+    surveyor::Surveyor,
 };
 
 /// Free disk space below which the disk counts as full, in bytes. This is the size of one journal
 /// segment.
 const DISK_FULL_BYTES: u64 = 64 << 20;
+
+/// Maximum pause between two rounds of verdicts on packages. Only the first round is slow.
+const VERDICTS_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// One metric of `/metrics`.
 struct Gauge {
@@ -32,15 +43,36 @@ fn gauge(name: &'static str, help: &'static str, value: Option<u64>) -> Gauge {
 
 pub struct Monitor {
     machine: Machine,
-    store: Arc<Store>,
-    pub(super) surveyor: Surveyor,
+    pub(super) store: Arc<Store>,
+    pub(super) board: Surveyor<Board>,
+    pub(super) catalogue: Surveyor<Catalogue>,
+    pub(super) survey: Surveyor<Survey>,
     pub live: Live,
 }
 
 impl Monitor {
     pub fn start(machine: Machine, store: Arc<Store>) -> Arc<Self> {
-        let surveyor = Surveyor::start(machine.clone(), store.clone());
-        Arc::new(Self { machine, store, surveyor, live: Live::default() })
+        let shared = || (machine.clone(), store.clone());
+        let board = {
+            let (machine, store) = shared();
+            let is_first = AtomicBool::new(true);
+            Surveyor::start(VERDICTS_PAUSE_MAX, move |show| {
+                Board::take(
+                    &machine,
+                    &store,
+                    is_first.swap(false, Ordering::Relaxed).then_some(show),
+                )
+            })
+        };
+        let catalogue = {
+            let (machine, store) = shared();
+            Surveyor::start(VERDICTS_PAUSE_MAX, move |show| Catalogue::take(&machine, &store, show))
+        };
+        let survey = {
+            let (machine, store) = shared();
+            Surveyor::start(Duration::MAX, move |_| Survey::take(&machine, &store))
+        };
+        Arc::new(Self { machine, store, board, catalogue, survey, live: Live::default() })
     }
 
     /// Returns the reason why this machine's new statements do not count, if there is one.
@@ -69,17 +101,9 @@ impl Monitor {
 
 fn survey_gauges(survey: &Survey) -> [Gauge; 7] {
     let actions = |word| {
-        Some(
-            survey.packages.iter().filter(|package| outcome_name(&package.outcome) == word).count()
-                as u64,
-        )
+        Some(survey.builds.iter().filter(|build| outcome_name(&build.outcome) == word).count()
+            as u64)
     };
-    // Anyone can create a key, so unknown keys must not be able to raise an alert.
-    let disputes = survey
-        .disputes
-        .iter()
-        .filter(|disagreement| disagreement.dispute.severity() != Severity::UnknownKeys);
-    let equivocators = survey.equivocations.iter().filter(|equivocator| equivocator.who.is_some());
     [
         gauge("actions_accepted", "Actions with accepted outputs", actions("accepted")),
         gauge("actions_pending", "Actions with too few votes", actions("pending")),
@@ -88,12 +112,12 @@ fn survey_gauges(survey: &Survey) -> [Gauge; 7] {
         gauge(
             "disagreements",
             "Actions about which builders disagree",
-            Some(disputes.count() as u64),
+            Some(survey.disagreements as u64),
         ),
         gauge(
             "keys_equivocated",
             "Keys of builders that have equivocated",
-            Some(equivocators.count() as u64),
+            Some(survey.equivocators as u64),
         ),
         gauge("store_bytes", "Size of the store", survey.usage.as_ref().map(|usage| usage.bytes())),
     ]
@@ -122,7 +146,7 @@ impl control::Monitor for Monitor {
     }
 
     async fn metrics(self: Arc<Self>) -> String {
-        let latest = self.surveyor.latest().await;
+        let latest = self.survey.latest(true).await;
         let text = tokio::task::spawn_blocking(move || {
             let survey = latest.as_deref().and_then(|survey| survey.as_ref().ok());
             let version = concat!("{version=\"", env!("CARGO_PKG_VERSION"), "\"}");

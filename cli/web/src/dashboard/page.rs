@@ -8,6 +8,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, Render, html};
 use protocol::{id::ActionId, name::Name};
 use report::{
     exit::CliError,
+    internal::findings::Finding,
     output::{self, Line, Style},
 };
 
@@ -70,9 +71,12 @@ pub(super) fn prose(text: &str) -> Markup {
     }
 }
 
-/// Returns the name of a package for a title.
-pub(super) fn title(name: &Name) -> &str {
-    if *name == Name::unknown() { "an unnamed build" } else { name.as_str() }
+/// Returns the name of a step for a title.
+pub(super) fn title(finding: &Finding) -> String {
+    match finding.part_of.is_none() && finding.disagreement.package == Name::unknown() {
+        true => "an unnamed build".into(),
+        false => output::plain(&finding.title()),
+    }
 }
 
 /// Renders a page. `section` is the path of its entry in the navigation bar. If `live` is set, the
@@ -147,11 +151,11 @@ fn class(style: Style) -> &'static str {
 }
 
 /// Renders text in the given style.
-pub(super) fn styled(style: Style, text: &str) -> Markup {
+pub(crate) fn styled(style: Style, text: &str) -> Markup {
     html! { span class=(class(style)) { (prose(text)) } }
 }
 
-fn line(line: &Line) -> Markup {
+pub(crate) fn line(line: &Line) -> Markup {
     html! {
         @for (style, text) in &line.parts {
             @match style {
@@ -190,7 +194,7 @@ pub(super) fn parse(text: &str) -> Result<ActionId, CliError> {
 }
 
 /// Renders a table, unless it is empty. A phone shows its rows as paragraphs, without the heads.
-pub(super) fn table(caption: &str, heads: &[&str], rows: &[Markup]) -> Markup {
+pub(crate) fn table(caption: &str, heads: &[&str], rows: &[Markup]) -> Markup {
     html! { @if !rows.is_empty() { div.stacked { (columns(caption, heads, rows)) } } }
 }
 

@@ -32,7 +32,7 @@ pub(super) fn bars(title: &str, parts: &[&str], bars: &[Bar]) -> Markup {
             figcaption { (title) }
             @if parts.len() > 1 {
                 ul.legend {
-                    @for (kind, part) in parts.iter().enumerate() {
+                    @for (kind, part) in parts.iter().enumerate().filter(|(kind, _)| bars.iter().any(|bar| bar.parts[*kind] > 0)) {
                         li {
                             svg viewBox="0 0 10 10" aria-hidden="true" { rect class={ "k" (kind) } width="10" height="10" {} }
                             (part)

@@ -1,28 +1,24 @@
 //! Says who has built an action with which result, and what follows from that.
 
 use maud::{Markup, html};
-use protocol::name::Name;
-use report::{disputes::describe_result, output, statements::describe_invalidation, verdict::mark};
+use report::{
+    disputes::describe_result,
+    internal::{
+        packages::builders,
+        standings::{BuilderStanding, Standings},
+    },
+    output,
+    statements::describe_invalidation,
+    verdict::mark,
+};
 use trust::{
-    audit::{ActionResult, Claimant, Dispute, Side},
+    audit::{ActionResult, Claimant, Dispute, Severity, Side},
     date::Day,
     ledger::ProofStatus,
-    roster::SELF,
     verdict::{Outcome, Verdict},
 };
 
 use super::page::{self, Plain};
-
-fn builder(name: &Name) -> &str {
-    if name.as_str() == SELF { "this machine" } else { name.as_str() }
-}
-
-fn builders<'n>(names: impl IntoIterator<Item = &'n Name>) -> String {
-    match names.into_iter().map(builder).collect::<Vec<_>>().as_slice() {
-        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
-        single => single.concat(),
-    }
-}
 
 /// Returns the word for an outcome, such as `accepted`.
 pub(super) fn outcome_name(outcome: &Outcome) -> &'static str {
@@ -64,18 +60,21 @@ pub(super) fn finding(dispute: &Dispute) -> String {
         Some(index) => format!("This machine has built them too, and got result {}.", index + 1),
         None => "A build on this machine would show who is right.".into(),
     };
-    format!("Builders have reported {reported} for the same inputs. {here}")
+    match dispute.severities.contains(&Severity::WrongProof) && dispute.sides.len() == 1 {
+        true => "All builders report the same result, but an execution on this machine shows that it was copied.".into(),
+        false => format!("Builders have reported {reported} for the same inputs. {here}"),
+    }
 }
 
 /// Renders a card for each result, with the builders that claim it.
-pub(super) fn cards(dispute: &Dispute) -> Markup {
+pub(super) fn cards(dispute: &Dispute, standings: &Standings) -> Markup {
     html! {
         div.results {
             @for (index, side) in dispute.sides.iter().enumerate() {
                 section.card {
                     h3 { "Result " (index + 1) }
                     (result(&side.result))
-                    dl { @for claimant in distinct(side) { (claim(claimant)) } }
+                    dl { @for claimant in distinct(side) { (claim(claimant, standings)) } }
                 }
             }
         }
@@ -107,13 +106,15 @@ fn result(result: &ActionResult) -> Markup {
     }
 }
 
-fn claim(claimant: &Claimant) -> Markup {
+fn claim(claimant: &Claimant, standings: &Standings) -> Markup {
+    let standing = claimant.voter.as_ref().and_then(|name| standings.get(name));
     html! {
         dt {
-            @if let Some(name) = &claimant.voter { (Plain(builder(name))) } @else {
+            @if let Some(name) = &claimant.voter { (Plain(builders([name]))) } @else {
                 "an unknown key " @if let Some(key) = claimant.key { (page::prose(&key.to_string())) }
             }
         }
+        @if let Some(doubt) = standing.and_then(BuilderStanding::doubt) { dd { (page::line(&doubt)) } }
         dd {
             @match claimant.execution_proof {
                 ProofStatus::Absent => "It gives no proof that it has run the build.",

@@ -1,5 +1,4 @@
-//! Surveys all known actions for the lists and charts. A survey reads the whole store once, in the
-//! background, so pages load quickly even if the store is large.
+//! Judges all known actions, for the lists of builds, the builders' records and the metrics.
 
 use std::{
     collections::BTreeMap,
@@ -9,20 +8,13 @@ use std::{
 
 use node::{
     Machine, attest,
-    judgement::{TrustState, displayed_name, package_name},
+    judgement::{displayed_name, package_name},
 };
 use protocol::{id::ActionId, name::Name};
-use report::{
-    disputes::{Disagreement, Equivocator, equivocations},
-    exit::CliError,
-};
+use report::{disputes::equivocations, exit::CliError};
 use store::{Store, Usage};
-use tokio::{
-    sync::{Notify, watch},
-    task, time,
-};
 use trust::{
-    audit::{ClaimStatus, Dispute},
+    audit::{ClaimStatus, Dispute, Severity},
     date::Day,
     ledger::ProofStatus,
     verdict::Outcome,
@@ -31,25 +23,12 @@ use trust::{
 /// Maximum number of actions in a survey.
 const ACTIONS_MAX: usize = 500_000;
 
-/// Maximum number of disagreements in a survey. Only the most serious ones are kept.
-const DISPUTES_MAX: usize = 5_000;
-
 /// Maximum number of months in an attester's record. Older months are merged into the oldest one
 /// that is kept.
 const MONTHS_MAX: usize = super::plot::BARS_MAX;
 
-/// Maximum time that a page waits for a new survey before it shows the previous one. If there is no
-/// previous survey, the page waits longer.
-const SURVEY_TIMEOUT: Duration = Duration::from_millis(60);
-const FIRST_SURVEY_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A survey that takes longer than this is followed by a pause of [`PAUSE_FACTOR`] times its
-/// duration.
-const PAUSE_THRESHOLD: Duration = Duration::from_millis(200);
-const PAUSE_FACTOR: u32 = 20;
-
 /// A known action with its verdict.
-pub(super) struct Package {
+pub(super) struct Build {
     pub(super) name: Name,
     pub(super) action: ActionId,
     pub(super) outcome: Outcome,
@@ -93,17 +72,16 @@ impl Tally {
 /// An attester's statement counts by month, such as `2026-11`.
 pub(super) type Record = BTreeMap<String, Tally>;
 
-/// All known actions and disagreements at one point in time.
+/// All known actions at one point in time.
 pub(super) struct Survey {
-    /// The roster, policy and statements that the verdicts are based on.
-    pub(super) judgement: TrustState,
     /// The duration of the survey.
     pub(super) took: Duration,
     /// The known actions, sorted by name.
-    pub(super) packages: Vec<Package>,
-    pub(super) equivocations: Vec<Equivocator>,
-    /// The disagreements, most serious first.
-    pub(super) disputes: Vec<Disagreement>,
+    pub(super) builds: Vec<Build>,
+    /// Number of builders that have equivocated. Anyone can create a key, so others do not count.
+    pub(super) equivocators: usize,
+    /// Number of actions about which builders disagree.
+    pub(super) disagreements: usize,
     /// The record of each attester in the roster.
     pub(super) records: BTreeMap<Name, Record>,
     /// The number of pending actions that each voter has not voted on.
@@ -115,7 +93,7 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    fn take(machine: &Machine, store: &Arc<Store>) -> Result<Self, CliError> {
+    pub(super) fn take(machine: &Machine, store: &Arc<Store>) -> Result<Self, CliError> {
         let begun = Instant::now();
         let time = attest::now();
         let judgement = machine.default_call().judgement(store, None)?;
@@ -131,8 +109,8 @@ impl Survey {
         for (name, _) in judgement.roster().iter() {
             records.entry(name.clone()).or_default();
         }
-        let mut packages = Vec::new();
-        let mut disputes = Vec::new();
+        let mut builds = Vec::new();
+        let mut disagreements = 0;
         let mut missing_votes = BTreeMap::new();
         for action in actions {
             let name = displayed_name(store, &action)?;
@@ -144,33 +122,27 @@ impl Survey {
                     *missing_votes.entry(voter.clone()).or_default() += 1;
                 }
             }
-            packages.push(Package {
+            builds.push(Build {
                 votes: verdict.reasoning.sides.first().map_or(0, |side| side.votes.len()),
                 reasons: super::results::reasons(&verdict),
                 outcome: verdict.outcome,
-                name: name.clone(),
+                name,
                 action,
             });
-            if !dispute.severities.is_empty() {
-                disputes.push(Disagreement { action: action.to_string(), package: name, dispute });
-            }
-            if disputes.len() >= 2 * DISPUTES_MAX {
-                disputes.sort_by_key(Disagreement::order);
-                disputes.truncate(DISPUTES_MAX);
-            }
+            disagreements += usize::from(
+                dispute.severities.iter().any(|severity| *severity != Severity::UnknownKeys),
+            );
         }
-        packages.sort_by(|one, other| (&one.name, one.action).cmp(&(&other.name, other.action)));
-        disputes.sort_by_key(Disagreement::order);
-        disputes.truncate(DISPUTES_MAX);
-        let equivocations = equivocations(&judgement, store)?;
+        builds.sort_by(|one, other| (&one.name, one.action).cmp(&(&other.name, other.action)));
+        let equivocators =
+            equivocations(&judgement, store)?.iter().filter(|found| found.who.is_some()).count();
         let usage = store.usage().ok();
         let took = begun.elapsed();
         Ok(Self {
-            judgement,
             took,
-            packages,
-            equivocations,
-            disputes,
+            builds,
+            equivocators,
+            disagreements,
             records,
             missing_votes,
             usage,
@@ -193,57 +165,5 @@ fn add_to_records(records: &mut BTreeMap<Name, Record>, dispute: &Dispute, now: 
             let sum = Tally::sum([&oldest, next.get()]);
             next.insert(sum);
         }
-    }
-}
-
-/// The latest survey, or the error that prevented it. `None` before the first survey.
-type Latest = Option<Arc<Result<Survey, CliError>>>;
-
-/// Runs surveys on demand.
-pub(super) struct Surveyor {
-    wanted: Arc<Notify>,
-    latest: watch::Receiver<Latest>,
-}
-
-impl Surveyor {
-    /// Starts a task that runs surveys until the returned value is dropped.
-    pub(super) fn start(machine: Machine, store: Arc<Store>) -> Self {
-        let wanted = Arc::new(Notify::new());
-        let (to, latest) = watch::channel(None);
-        let heard = wanted.clone();
-        tokio::spawn(async move {
-            loop {
-                tokio::select! {
-                    () = heard.notified() => {}
-                    () = to.closed() => return,
-                }
-                let begun = Instant::now();
-                let machine = machine.clone();
-                let store = store.clone();
-                let Ok(survey) = task::spawn_blocking(move || Survey::take(&machine, &store)).await
-                else {
-                    return;
-                };
-                to.send_replace(Some(Arc::new(survey)));
-                if begun.elapsed() > PAUSE_THRESHOLD {
-                    time::sleep(begun.elapsed() * PAUSE_FACTOR).await;
-                }
-            }
-        });
-        Self { wanted, latest }
-    }
-
-    /// Requests a new survey and waits for it briefly. Returns the latest one, or `None` if there
-    /// is none yet.
-    pub(super) async fn latest(&self) -> Latest {
-        let mut latest = self.latest.clone();
-        let max_wait = if latest.borrow_and_update().is_some() {
-            SURVEY_TIMEOUT
-        } else {
-            FIRST_SURVEY_TIMEOUT
-        };
-        self.wanted.notify_one();
-        let _ = time::timeout(max_wait, latest.changed()).await;
-        latest.borrow().clone()
     }
 }

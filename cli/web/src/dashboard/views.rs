@@ -1,5 +1,6 @@
 //! The contents of the pages.
 
+pub(super) mod actions;
 pub(super) mod attesters;
 pub(super) mod builds;
 pub(super) mod disagreements;
@@ -7,11 +8,41 @@ pub(super) mod overview;
 pub(super) mod packages;
 pub(super) mod policy;
 
+use std::sync::Arc;
+
 use maud::Markup;
-use report::verdict::mark;
+use node::internal::summaries::Row;
+use report::{exit::CliError, verdict::mark};
+use store::Store;
 use trust::verdict::Outcome;
 
-use super::page;
+use super::{
+    board::{Board, Catalogue},
+    page,
+    survey::Survey,
+};
+
+/// The latest facts for a page. The slow ones may not be ready.
+pub(super) struct View<'v> {
+    pub(super) store: &'v Arc<Store>,
+    pub(super) board: &'v Board,
+    pub(super) catalogue: Option<&'v Result<Catalogue, CliError>>,
+    pub(super) survey: Option<&'v Survey>,
+}
+
+impl View<'_> {
+    fn group_rows(&self) -> &[Row] {
+        self.catalogue
+            .and_then(|catalogue| catalogue.as_ref().ok())
+            .map_or(&[], |catalogue| &catalogue.current)
+    }
+
+    /// Returns the rows of all packages.
+    fn rows(&self) -> impl Iterator<Item = &Row> {
+        let waiting = self.catalogue.into_iter().flatten().flat_map(|catalogue| &catalogue.waiting);
+        self.board.programs.iter().chain(self.group_rows()).chain(waiting)
+    }
+}
 
 /// Maximum number of rows on one page of a list.
 const ROWS_MAX: usize = 100;

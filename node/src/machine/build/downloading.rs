@@ -32,9 +32,10 @@ use crate::{
         project::{evaluation::roots, read_outputs},
         purpose::Purpose,
         requested_outputs,
+        votes::judging::needs_own_vote,
     },
     provenance::{JudgedProvenance, ProvenanceJudge},
-    substitute,
+    running, substitute,
 };
 
 /// Minimum interval between checks for new votes.
@@ -45,6 +46,10 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// previous one, up to the maximum.
 const REQUEST_INTERVAL_MIN: Duration = REBUILD_REQUEST_INTERVAL;
 const REQUEST_INTERVAL_MAX: Duration = Duration::from_secs(60);
+
+/// Time for which a fetch waits for this machine's own vote while nothing is being built here. The
+/// rebuilder of a running node may be about to begin.
+const OWN_VOTE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The outputs that [`Call::plan_fetch`] judges.
 pub struct FetchRequest {
@@ -132,6 +137,8 @@ impl Call {
         let FetchRequest { evaluation, actions, policy, wait } = request;
         let (node, temporary_node) = self.node(store, Reach::LocalNetwork)?;
         let begun = Instant::now();
+        let mut last_hope = begun;
+        let node_is_temporary = !matches!(node, Some(NodeClient::Socket(_)));
         let mut on_wait = Some(on_wait);
         let mut requester = RebuildRequester::new(node.as_ref());
         let mut judge = ProvenanceJudge::new(store.clone(), node.clone());
@@ -157,7 +164,12 @@ impl Call {
             {
                 continue;
             }
-            if plan.outputs.is_some() || begun.elapsed() >= *wait {
+            if !plan.needs_own_vote() || !running::list(store.home())?.is_empty() {
+                last_hope = Instant::now();
+            }
+            let is_hopeless = last_hope.elapsed() > OWN_VOTE_TIMEOUT
+                || plan.needs_own_vote() && node_is_temporary;
+            if plan.outputs.is_some() || begun.elapsed() >= *wait || is_hopeless {
                 requester.cancel(self);
                 return Ok(FetchPlan { node, temporary_node, ..plan });
             }
@@ -202,6 +214,11 @@ impl FetchPlan {
             (None, Some((name, _))) => Err(PackageError::Disputed(name.clone()).into()),
             (None, None) => Err(PackageError::Pending.into()),
         }
+    }
+
+    fn needs_own_vote(&self) -> bool {
+        let mut verdicts = self.lines.iter().filter_map(|(_, verdict)| verdict.as_ref());
+        verdicts.any(needs_own_vote)
     }
 
     /// Decides which outputs of an evaluation are accepted, based on the known statements.

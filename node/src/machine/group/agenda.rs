@@ -118,7 +118,7 @@ impl Job {
 
 impl Call {
     /// Returns a silent call that judges by the group's policy, and builds nothing.
-    pub(super) fn onlooker(&self, group: &Document) -> Self {
+    pub(crate) fn onlooker(&self, group: &Document) -> Self {
         self.unattended().without_builds().with(|request| {
             request.policy = Some(group.terms().policy.clone());
             request.deadline = None;

@@ -198,6 +198,11 @@ impl Call {
             nars.insert(set.nar);
         }
         nars.extend(self.machine.offered());
+        // Users can compare the results of a disputed step only if each side supplies its own.
+        for action in store.disputed_actions()? {
+            let outputs = store.realisation(&action)?.into_iter().flat_map(|built| built.outputs);
+            nars.extend(outputs.map(|(_, output)| output.nar));
+        }
         let releases = store.pins()?.into_iter().filter(|(name, _)| name.starts_with("release/"));
         nars.extend(releases.flat_map(|(_, nars)| nars));
         if kind == Archives::All {

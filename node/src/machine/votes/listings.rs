@@ -28,7 +28,7 @@ use crate::{
 /// Maximum duration of one search. The next search goes on from there, because of the cache.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Time after which the user is told about a search.
+/// Time after which a search is announced.
 const SEARCH_GRACE: Duration = Duration::from_secs(2);
 
 /// A package that has not been evaluated yet.
@@ -78,7 +78,7 @@ pub fn in_set(set: &PackageSet) -> impl Iterator<Item = Listing> {
 }
 
 /// Returns the group's current set, the waiting one, and the replaced ones that are still here.
-fn sets(call: &Call) -> Result<Vec<PackageSet>> {
+pub(crate) fn sets(call: &Call) -> Result<Vec<PackageSet>> {
     let Some(membership) = call.machine.group_file().read()? else { return Ok(Vec::new()) };
     let latest = membership.chain.current();
     let store = call.machine.store()?;
@@ -103,7 +103,9 @@ pub fn judge(call: &Call, trust: &TrustState, listing: &Listing) -> Result<Optio
         Place::Set(set) => {
             let project = Project::at(call.set_directory(set)?);
             let (directory, evaluation) = evaluate(call, &project, &listing.name)?;
-            JudgedPackage::new(trust, listing.name.clone(), directory, evaluation).map(Some)
+            let package = JudgedPackage::new(trust, listing.name.clone(), directory, evaluation)?;
+            remember_actions(call, listing, &package);
+            Ok(Some(package))
         }
     }
 }
@@ -144,10 +146,11 @@ fn judge_program(
         return attempt(&call, &trust, &from.into(), &author.reference().to_string());
     }
     let found = attempt(call, trust, &from.into(), &from.attribute)?;
-    if found.is_some() || from.file.is_some() || !matches!(name, PackageName::Attribute(_)) {
+    let is_of_project = from.file.as_ref().is_some_and(|file| !call.machine.is_set(file));
+    if found.is_some() || is_of_project || !matches!(name, PackageName::Attribute(_)) {
         return Ok(found);
     }
-    let earlier = sets(call)?.into_iter().skip(1).flat_map(|set| call.set_directory(&set));
+    let earlier = sets(call)?.into_iter().flat_map(|set| call.set_directory(&set));
     for directory in earlier.chain(call.machine.builtin.files.in_cache(call.machine.cache())) {
         if let Some(found) = attempt(call, trust, &Project::at(directory), &from.attribute)? {
             return Ok(Some(found));
@@ -171,7 +174,19 @@ pub fn search(
     let quiet = call.unattended();
     let sets = sets(call)?;
     let mut has_told = false;
-    for listing in programs(call)?.into_iter().chain(sets.iter().flat_map(in_set)) {
+    let mut in_sets = Vec::from_iter(sets.iter().flat_map(in_set));
+    in_sets.retain(|listing| {
+        remembered_actions(call, listing)
+            .is_none_or(|known| !known.is_complete || known.has_any(&wanted))
+    });
+    // Packages that lack votes are judged each time, so they must not use up the time.
+    in_sets.sort_by_cached_key(|listing| match remembered_actions(call, listing) {
+        Some(known) if known.has_any(&wanted) => 0,
+        None => 1,
+        Some(_) => 2,
+    });
+    // A damaged generation must not stop an audit.
+    for listing in programs(call).unwrap_or_default().into_iter().chain(in_sets) {
         if wanted.is_empty() {
             break;
         }
@@ -182,12 +197,8 @@ pub fn search(
         if begun.elapsed() > SEARCH_GRACE && !std::mem::replace(&mut has_told, true) {
             call.machine.tell(Notice::SearchingSet);
         }
-        if remembered_actions(call, &listing).is_some_and(|all| lacks_all(&all, &wanted)) {
-            continue;
-        }
         // One broken package must not hide the names in the others.
         let Ok(Some(package)) = judge(&quiet, trust, &listing) else { continue };
-        remember_actions(call, &listing, &package);
         let actions = package.steps.iter().map(|step| step.action);
         let here = Vec::from_iter(actions.filter(|action| wanted.remove(action)));
         if !here.is_empty() {
@@ -203,24 +214,39 @@ fn cache_key(call: &Call, listing: &Listing) -> Option<String> {
     Some(format!("actions {:?} {} {}", call.machine.home(), set.nar, listing.name))
 }
 
-fn remembered_actions(call: &Call, listing: &Listing) -> Option<Vec<u8>> {
-    call.machine.cache().get(cache_key(call, listing)?.as_bytes())
+/// The actions of a package's steps, as of its last verdict.
+pub struct Remembered {
+    /// `false` if further votes can reveal further actions.
+    is_complete: bool,
+    ids: Vec<u8>,
 }
 
-fn remember_actions(call: &Call, listing: &Listing, package: &JudgedPackage) {
-    if let Some(key) = cache_key(call, listing).filter(|_| package.is_complete()) {
-        let ids = package.steps.iter().flat_map(|step| *step.action.as_bytes());
-        call.machine.cache().put(key.as_bytes(), &Vec::from_iter(ids));
+impl Remembered {
+    pub fn actions(&self) -> impl Iterator<Item = ActionId> {
+        let (ids, _) = self.ids.as_chunks();
+        ids.iter().map(|id| ActionId::from_bytes(*id))
+    }
+
+    pub(super) fn has_any(&self, wanted: &BTreeSet<ActionId>) -> bool {
+        self.actions().any(|action| wanted.contains(&action))
     }
 }
 
-fn lacks_all(remembered: &[u8], wanted: &BTreeSet<ActionId>) -> bool {
-    let (ids, _) = remembered.as_chunks();
-    !ids.iter().any(|id| wanted.contains(&ActionId::from_bytes(*id)))
+pub fn remembered_actions(call: &Call, listing: &Listing) -> Option<Remembered> {
+    let mut ids = call.machine.cache().get(cache_key(call, listing)?.as_bytes())?;
+    Some(Remembered { is_complete: ids.pop()? == 1, ids })
+}
+
+fn remember_actions(call: &Call, listing: &Listing, package: &JudgedPackage) {
+    if let Some(key) = cache_key(call, listing) {
+        let ids = package.steps.iter().flat_map(|step| *step.action.as_bytes());
+        let value = Vec::from_iter(ids.chain([package.is_complete().into()]));
+        call.machine.cache().put(key.as_bytes(), &value);
+    }
 }
 
 /// The place of an action in a package.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct Label {
     pub package: String,
     pub version: Option<String>,

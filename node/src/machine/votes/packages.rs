@@ -16,13 +16,18 @@ use protocol::{
     name::Name,
     output::Outputs,
 };
+use serde::{Deserialize, Serialize};
 use store::LookupError;
 use trust::{
+    provenance::{Producer, Provenance},
     resolve::{OutputSource, ResolveError},
     verdict::{Outcome, Verdict},
 };
 
-use crate::machine::{Result, project::evaluation::roots};
+use crate::{
+    machine::{Result, project::evaluation::roots},
+    provenance::JudgedProvenance,
+};
 
 /// A derivation whose action is known.
 pub struct Step {
@@ -40,11 +45,23 @@ impl Step {
     /// Returns `true` if the user must hear that a builder has got other outputs.
     pub fn is_contested(&self) -> bool {
         let Verdict { outcome, reasoning } = &self.verdict;
-        let has_other =
-            reasoning.sides.iter().any(|side| Some(&side.outputs) != self.outputs.as_ref());
         *outcome == Outcome::Disputed
             || reasoning.alarm
-            || self.source == Some(OutputSource::Local) && has_other
+            || self.source == Some(OutputSource::Local) && self.dissenters().next().is_some()
+    }
+
+    /// Returns the builders that have got [`Step::outputs`], and whose votes count.
+    pub fn voters(&self) -> impl Iterator<Item = &Name> {
+        let sides = self.verdict.reasoning.sides.iter();
+        let used = sides.filter(|side| Some(&side.outputs) == self.outputs.as_ref());
+        used.flat_map(|side| &side.votes).filter(|vote| vote.counts).map(|vote| &vote.voter)
+    }
+
+    /// Returns the builders that have got other outputs than [`Step::outputs`].
+    pub fn dissenters(&self) -> impl Iterator<Item = &Name> {
+        let sides = self.verdict.reasoning.sides.iter();
+        let others = sides.filter(|side| Some(&side.outputs) != self.outputs.as_ref());
+        others.flat_map(|side| &side.votes).map(|vote| &vote.voter)
     }
 
     /// Returns `true` if this machine would use that archive as an output of this step.
@@ -64,7 +81,7 @@ fn has(outputs: &Outputs, nar: &NarHash) -> bool {
 }
 
 /// The verdict on a whole package, from the worst to the best.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Status {
     Disputed,
@@ -227,21 +244,41 @@ impl JudgedPackage {
         }
     }
 
+    /// Like [`crate::machine::Call::judge_provenance`], but needs neither peers nor a search.
+    pub fn provenance(&self, root: &Step) -> JudgedProvenance {
+        let mut judged = JudgedProvenance::empty(root.action);
+        let mut provenance: Option<Provenance> = None;
+        let mut left = vec![root];
+        while let Some(step) = left.pop() {
+            let Some(action) = self.action(&step.derivation) else { continue };
+            if judged.verdicts.insert(step.action, step.verdict.clone()).is_some() {
+                continue;
+            }
+            let provenance =
+                provenance.get_or_insert_with(|| Provenance::new(root.action, &action));
+            let outputs = step.outputs.as_ref().filter(|_| step.source.is_some());
+            judged.refused.extend(outputs.is_none().then_some(step.action));
+            if outputs.is_some() || step.action == root.action {
+                let nars = outputs.into_iter().flat_map(Outputs::values).map(|output| output.nar);
+                let executed = step.source == Some(OutputSource::Local);
+                provenance.insert(step.action, Producer::new(&action, nars, executed));
+            }
+            let inputs = self.derivation(&step.derivation).dependencies();
+            left.extend(inputs.iter().filter_map(|input| self.step(input)));
+        }
+        judged.outputs = root.outputs.clone().filter(|_| root.source.is_some());
+        judged.conclude(provenance.as_ref());
+        judged
+    }
+
     /// Returns the builders whose votes count for the used outputs of all steps.
     pub fn builders(&self) -> Vec<&Name> {
-        let voters = |step| agreeing(step).collect::<Vec<_>>();
-        let in_both = |mut all: Vec<_>, next: Vec<_>| {
-            all.retain(|name| next.contains(name));
-            all
-        };
-        self.steps.iter().map(voters).reduce(in_both).unwrap_or_default()
+        let is_everywhere =
+            |name: &&Name| self.steps.iter().all(|step| step.voters().any(|voter| voter == *name));
+        let is_whole = self.steps.len() == self.total && !self.evaluation.is_incomplete;
+        let last = self.steps.last().filter(|_| is_whole);
+        last.into_iter().flat_map(Step::voters).filter(is_everywhere).collect()
     }
-}
-
-fn agreeing(step: &Step) -> impl Iterator<Item = &Name> {
-    let sides = step.verdict.reasoning.sides.iter();
-    let used = sides.filter(|side| Some(&side.outputs) == step.outputs.as_ref());
-    used.flat_map(|side| &side.votes).filter(|vote| vote.counts).map(|vote| &vote.voter)
 }
 
 /// Returns the derivations that the roots need, each after its inputs.

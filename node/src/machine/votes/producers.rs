@@ -25,7 +25,7 @@ pub enum Wanted<'w> {
 
 impl Wanted<'_> {
     /// Returns `true` if an archive is the wanted output, or contains the wanted file.
-    pub(super) fn is_in(&self, store: &Store, nar: &NarHash) -> bool {
+    pub(crate) fn is_in(&self, store: &Store, nar: &NarHash) -> bool {
         match self {
             Self::Output(wanted) => wanted == nar,
             Self::File(file) => {

@@ -1,18 +1,23 @@
 //! The `/attesters` and `/attesters/NAME` pages: the track records of the attesters in the roster.
 
 use maud::{Markup, html};
-use node::machine::Standing;
+use node::machine::{Call, Standing};
 use protocol::name::Name;
 use report::{
     exit::{CliError, Code},
-    output::count,
+    internal::{
+        packages,
+        standings::{self, BuilderStanding},
+    },
+    output::{self, count},
 };
 use trust::audit::ClaimStatus;
 
+use super::View;
 use crate::dashboard::{
     page::{self, Plain},
     plot,
-    survey::{Record, Survey, Tally},
+    survey::{Record, Tally},
 };
 
 /// Returns the name of a status.
@@ -51,38 +56,50 @@ fn numbers(tally: &Tally) -> Markup {
     }
 }
 
-/// Says what the executions on this machine have shown about an attester.
-fn standing(tally: &Tally) -> Markup {
-    let [_, _, _, copied, refuted, _] = tally.status_counts;
+/// Says how many of a builder's results this machine has confirmed, if it has found no fault.
+fn confirmation(standing: &BuilderStanding, tally: &Tally) -> Markup {
     html! {
-        @match (copied + refuted, tally.verified) {
-            (0, 0) => "This machine has not verified any of its builds yet.",
-            (0, verified) => { "This machine has " span.good { "verified " (verified) } " of its builds, and found none wrong." },
-            (wrong, _) => { "This machine has proved " span.error { (wrong) " of its builds wrong" } "." },
+        @match tally.verified {
+            _ if standing.fault().is_some() => {}
+            0 => "This machine has not verified any of its builds yet.",
+            verified => { "This machine has " span.good { "verified " (verified) } " of its builds, and found none wrong." },
         }
     }
 }
 
-/// Renders the list of attesters.
-pub(in crate::dashboard) fn list(survey: &Survey, group: Option<&Standing>) -> Markup {
-    let row = |(name, months): (&Name, &Record)| {
-        let sum = Tally::sum(months.values());
+fn record<'v>(view: &View<'v>, name: &Name) -> Option<&'v Record> {
+    view.survey?.records.get(name)
+}
+
+/// Renders the builders with their standings. `has_numbers` adds their records, once those are known.
+pub(super) fn table(view: &View<'_>, has_numbers: bool) -> Markup {
+    let has_numbers = has_numbers && view.survey.is_some();
+    let row = |(name, standing): (&Name, &BuilderStanding)| {
+        let as_of = view.board.judgement.voters().as_of(name);
         html! {
             td { a href={ "/attesters/" (name.as_str()) } { (Plain(name.as_str())) } }
-            td { (standing(&sum)) }
-            (numbers(&sum))
+            td { (page::line(&standing.line())) }
+            td { @match as_of { Some(time) => time datetime=(output::time(time)) { (packages::ago(time)) }, None => "never" } }
+            @if has_numbers { (numbers(&Tally::sum(record(view, name).into_iter().flat_map(Record::values)))) }
         }
     };
-    let rows: Vec<_> = survey.records.iter().map(row).collect();
+    let heads = ["Name", "Standing", "Last signature", HEADS[0], HEADS[1]];
+    let rows = Vec::from_iter(view.board.standings.iter().map(row));
     html! {
-        p.lead { "These are the builders whose votes you count, and how their results have held up." }
         @if rows.is_empty() {
             p { "The roster is empty, so only builds of this machine count. To trust someone else, run " code { "assize join LINK" } " or " code { "assize trust add NAME TICKET" } "." }
-        } @else {
-            (page::table("Builders", &["Name", "Standing", HEADS[0], HEADS[1]], &rows))
         }
+        (page::table("Builders", &heads[..if has_numbers { 5 } else { 3 }], &rows))
+    }
+}
+
+/// Renders the list of attesters.
+pub(in crate::dashboard) fn list(view: &View<'_>, group: Option<&Standing>) -> Markup {
+    html! {
+        p.lead { "These are the builders in your roster, and how their results have held up." }
+        (table(view, true))
         @if let Some(standing) = group {
-            details { summary { "The group that they belong to" } (page::lines(&report::group::describe(standing, survey.judgement.policy()))) }
+            details { summary { "The group that they belong to" } (page::lines(&report::group::describe(standing, view.board.judgement.policy()))) }
         }
         h2 { "Terms" }
         dl.card {
@@ -96,14 +113,16 @@ pub(in crate::dashboard) fn list(survey: &Survey, group: Option<&Standing>) -> M
 
 /// Renders the page for one attester.
 pub(in crate::dashboard) fn show(
-    survey: &Survey,
+    view: &View<'_>,
+    call: &Call,
     name: &str,
 ) -> Result<(String, Markup), CliError> {
-    let found = survey.records.iter().find(|(known, _)| known.as_str() == name);
-    let Some((name, months)) = found else {
+    let Some((name, standing)) = view.board.standings.get_key_value(name) else {
         return Err(CliError::new(Code::NotFound, "unknown builder")
             .hint("choose one from the list of builders"));
     };
+    let trust = &view.board.judgement;
+    let months = record(view, name).cloned().unwrap_or_default();
     let bars: Vec<_> = months
         .iter()
         .map(|(month, tally)| plot::Bar { name: month.clone(), parts: tally.status_counts.into() })
@@ -114,8 +133,12 @@ pub(in crate::dashboard) fn show(
         .map(|(month, tally)| html! { td { (month) } (numbers(tally)) })
         .collect();
     let body = html! {
-        p.lead { "You count the votes of this builder. " (standing(&Tally::sum(months.values()))) }
-        @if let Some(attester) = survey.judgement.roster().get(name) {
+        p.lead {
+            @if let Some(doubt) = standing.doubt() { (page::line(&doubt)) ". " } @else { "You count the votes of this builder. " }
+            @if !standing.counts() { "Its votes do not count. " }
+            @if view.survey.is_some() { (confirmation(standing, &Tally::sum(months.values()))) }
+        }
+        @if let Some(attester) = trust.roster().get(name) {
             dl.card {
                 dt { "Key" } dd { code { (attester.key) } }
                 @if let Some(operator) = &attester.operator { dt { "Run by" } dd { (Plain(operator.as_str())) } }
@@ -126,13 +149,15 @@ pub(in crate::dashboard) fn show(
         }
         p { a href={ "/disagreements?attester=" (name.as_str()) } { "Disagreements that involve this builder" } }
         h2 { "Record" }
-        @if bars.is_empty() {
+        @if view.survey.is_none() {
+            p role="status" { "The store is being scanned." }
+        } @else if bars.is_empty() {
             p { "No statements by this builder are known." }
         } @else {
-            (plot::bars("Attestations by month and status", &ClaimStatus::ALL.map(status_name), &bars))
+            @if bars.len() > 1 { (plot::bars("Attestations by month and status", &ClaimStatus::ALL.map(status_name), &bars)) }
             (page::table("Record by month", &["Month", HEADS[0], HEADS[1]], &rows))
         }
-        p { "To stop trusting this builder, run " code { "assize trust remove " (name.as_str()) } "." }
+        @if standing.ineligible.is_none() { p.sentence { (page::prose(&standings::distrust(call, trust, name)?)) "." } }
     };
     Ok((name.as_str().to_owned(), body))
 }

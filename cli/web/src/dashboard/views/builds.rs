@@ -35,7 +35,7 @@ pub(in crate::dashboard) fn builds(
             }
         }
         @if !watches {
-            p { "This node does not rebuild packages that others have built. To change that, start it with " code { "assize node start --watch" } "." }
+            p { "This machine does not rebuild whatever others have built. To change that, start a node with " code { "assize node start --watch" } "." }
         }
         @if activity.waiting > 0 { p { "The queue has " (output::count(activity.waiting, "rebuild")) "." } }
         @for running in in_commands {

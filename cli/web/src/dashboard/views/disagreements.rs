@@ -1,27 +1,29 @@
 //! The `/disagreements` and `/disagreements/act:…` pages: actions with conflicting results, and the
 //! differences between their outputs.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
-use node::{judgement::displayed_name, substitute};
+use node::{machine::Call, substitute};
 use protocol::id::ActionId;
 use report::{
     comparison::Pair,
-    disputes::{self, Disagreement, list_attesters},
+    disputes::{self, list_attesters},
     exit::CliError,
+    internal::{findings::Finding, standings},
     output::{self, Style},
 };
 use serde::Deserialize;
-use store::Store;
 use trust::{
-    audit::{ActionResult, Severity},
+    audit::{ActionResult, ClaimStatus, Severity},
     date::Day,
 };
 
-use super::{Part, part};
+use super::{Part, View, actions, part};
 use crate::dashboard::{
+    board::Board,
     page::{self, Plain},
     results,
-    survey::Survey,
 };
 
 /// The query parameters of the list.
@@ -34,29 +36,30 @@ pub(in crate::dashboard) struct Wanted {
 }
 
 /// Renders the list of disagreements.
-pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
-    let involves_attester = |disagreement: &&Disagreement| {
+pub(in crate::dashboard) fn list(board: &Board, wanted: &Wanted) -> Markup {
+    let involves_attester = |finding: &&Finding| {
         let mut names =
-            disagreement.dispute.claimants().filter_map(|(claimant, _)| claimant.voter.as_ref());
+            finding.dispute().claimants().filter_map(|(claimant, _)| claimant.voter.as_ref());
         wanted.attester.is_empty() || names.any(|name| name.as_str() == wanted.attester)
     };
-    let found: Vec<_> = survey.disputes.iter().filter(involves_attester).collect();
+    let found: Vec<_> = board.disputes.iter().filter(involves_attester).collect();
     let Part { shown, number, total } = part(&found, wanted.part);
-    let row = |Disagreement { action, package, dispute }: &&Disagreement| {
+    let row = |finding: &&Finding| {
+        let (action, dispute) = (&finding.disagreement.action, finding.dispute());
         let severity = dispute.severity();
         let style = if severity == Severity::UnknownKeys { Style::Dim } else { Style::Error };
         let sides: Vec<_> =
             dispute.sides.iter().map(|side| list_attesters(&side.claimants)).collect();
         html! {
             td { (page::styled(style, disputes::severity_name(severity))) }
-            td { a href={ "/disagreements/" (action) } { (page::package(package)) } }
+            td { a href={ "/disagreements/" (action) } { (Plain(finding.title())) } }
             td { (Plain(sides.join(" ≠ "))) }
             td { (Day::from_time(dispute.last).to_string()) }
             td { (page::action(action)) }
         }
     };
     let rows: Vec<_> = shown.iter().map(row).collect();
-    let equivocations: Vec<_> = survey
+    let equivocations: Vec<_> = board
         .equivocations
         .iter()
         .filter(|equivocator| {
@@ -67,6 +70,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
         .collect();
     html! {
         p.lead {
+            @if board.is_partial { "The group's statements are still being downloaded. " }
             @if found.is_empty() && equivocations.is_empty() { "No disagreements are known." } @else {
                 "The same inputs must give the same result, so each entry shows a fault or a lie. The most serious come first."
             }
@@ -76,7 +80,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
                 "Involving"
                 select name="attester" {
                     option value="" { "anyone" }
-                    @for name in survey.records.keys() {
+                    @for name in board.standings.keys() {
                         option value=(name.as_str()) selected[name.as_str() == wanted.attester] { (Plain(name.as_str())) }
                     }
                 }
@@ -96,13 +100,18 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
 
 /// Renders the page for one disagreement.
 pub(in crate::dashboard) fn show(
-    survey: &Survey,
-    store: &Store,
+    view: &View<'_>,
+    call: &Call,
     action: &ActionId,
 ) -> Result<(String, Markup), CliError> {
-    let package = displayed_name(store, action)?;
-    let dispute = survey.judgement.dispute(action)?;
-    let pair = Pair::select(&dispute, None, None);
+    let store = view.store;
+    let (finding, _) = actions::find(view, call, action)?;
+    let dispute = finding.dispute();
+    let wrong = dispute
+        .claim_statuses()
+        .filter(|(.., status)| matches!(status, ClaimStatus::Refuted | ClaimStatus::Copied));
+    let wrong = BTreeSet::from_iter(wrong.map(|(name, ..)| name));
+    let pair = Pair::select(dispute, None, None);
     let difference = match &pair {
         Ok(pair) if pair.missing(store).is_empty() => Some(pair.compare(store)?),
         _ => None,
@@ -112,13 +121,13 @@ pub(in crate::dashboard) fn show(
         side.map_or_else(String::new, |side| output::plain(&list_attesters(&side.claimants)))
     };
     let body = html! {
-        p.lead { (results::finding(&dispute)) }
+        p.lead { (results::finding(dispute)) }
         h2 { "Results" }
-        (results::cards(&dispute))
+        (results::cards(dispute, &view.board.standings))
         p { a href={ "/packages/" (action) } { "Verdict and reasons" } }
-        h2 { "Differences" }
+        @if pair.is_ok() { h2 { "Differences" } }
         @match (&pair, difference) {
-            (Err(error), _) => (page::failed(error)),
+            (Err(_), _) => {}
             (Ok(pair), None) => {
                 p { "Some of these outputs are not in the store. If you download them for a comparison, they still do not count as accepted." }
                 form method="post" action={ "/disagreements/" (action) "/download" } {
@@ -131,9 +140,15 @@ pub(in crate::dashboard) fn show(
                 (page::side_by_side(&left, &right, &difference.rows()))
             }
         }
-        h2 { "Find out who is right" }
-        p { "Build it on this machine: run " code { "assize audit reproduce " (action) } "." }
-        p { "A builder can withdraw a wrong result with " code { "assize attest retract" } ". To stop trusting a builder, run " code { "assize trust remove NAME" } "." }
+        @if wrong.is_empty() {
+            h2 { "Find out who is right" }
+            p { "Build it on this machine: run " code { "assize audit reproduce " (action) } "." }
+        } @else {
+            h2 { "What you can do" }
+        }
+        @for name in wrong {
+            p { "Unless " (Plain(name.as_str())) " retracts that result, " (page::prose(&standings::distrust(call, &view.board.judgement, name)?)) "." }
+        }
     };
-    Ok((format!("Disagreement about {}", output::plain(page::title(&package))), body))
+    Ok((format!("Disagreement about {}", page::title(&finding)), body))
 }

@@ -1,6 +1,6 @@
-//! The `/` and `/peers` pages: the status of this node.
+//! The `/` and `/peers` pages: the status of this machine and its node.
 
-use std::{collections::BTreeMap, path::Path};
+use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use node::driver::{NodeStatus, Reachable};
@@ -11,8 +11,9 @@ use report::{
 };
 use trust::{audit::ClaimStatus, roster::SELF};
 
-use super::attesters;
+use super::{View, attesters, packages};
 use crate::dashboard::{
+    board::Board,
     live::Activity,
     page::{self, Plain},
     plot,
@@ -34,47 +35,59 @@ impl Fact {
     }
 }
 
-/// Renders the overview.
+/// The number of packages, or of builds where there is no list of packages.
+struct Counts {
+    noun: &'static str,
+    all: usize,
+    accepted: usize,
+}
+
+impl Counts {
+    /// Returns `None` until the store has been read.
+    fn new(view: &View<'_>) -> Option<Self> {
+        if view.board.group.is_none() {
+            let builds = &view.survey?.builds;
+            let accepted = builds.iter().filter(|build| outcome_name(&build.outcome) == "accepted");
+            return Some(Self { noun: "build", all: builds.len(), accepted: accepted.count() });
+        }
+        let rows = view.group_rows();
+        let accepted = rows.iter().filter(|row| packages::has_outcome(row, "accepted")).count();
+        let is_ready = !rows.is_empty() && rows.iter().all(|row| row.summary.is_some());
+        is_ready.then_some(Self { noun: "package", all: rows.len(), accepted })
+    }
+}
+
+/// Renders the overview. `status` is that of the node, if one is running.
 pub(in crate::dashboard) fn overview(
-    survey: &Survey,
-    home: &Path,
-    status: &NodeStatus,
+    view: &View<'_>,
+    status: Option<&NodeStatus>,
     activity: &Activity,
     problems: &[String],
 ) -> Markup {
-    let mut outcomes = BTreeMap::<&str, u64>::new();
-    for package in &survey.packages {
-        *outcomes.entry(outcome_name(&package.outcome)).or_default() += 1;
-    }
-    let count = |word: &str| outcomes.get(word).copied().unwrap_or(0);
-    let free = free_space(home);
-    let disagreements = survey.disputes.len() + survey.equivocations.len();
-    let rebuilds = activity.executions.len() + activity.waiting;
-    let size =
-        survey.usage.as_ref().map_or_else(|| "?".into(), |usage| output::bytes(usage.bytes()));
-    let facts = [
-        Fact::linked("accepted", count("accepted"), "/packages?outcome=accepted"),
-        Fact::linked("pending", count("pending"), "/packages?outcome=pending"),
-        Fact::linked("disputed", count("disputed"), "/packages?outcome=disputed"),
-        Fact::linked("disagreements", disagreements, "/disagreements"),
-        Fact::linked("peers", status.peers.len(), "/peers"),
-        Fact::linked("statements", status.feeds.statements, "/attesters"),
-        Fact::linked("rebuilds to do", rebuilds, "/builds"),
-        Fact { label: "store size", value: size, link: None },
+    let View { board, survey, .. } = *view;
+    let counts = Counts::new(view);
+    let unknown = || "…".to_owned();
+    let accepted = counts
+        .as_ref()
+        .map_or_else(unknown, |counts| format!("{} of {}", counts.accepted, counts.all));
+    let voting = board.standings.values().filter(|standing| standing.counts()).count();
+    let usage = survey.and_then(|survey| survey.usage.as_ref());
+    let mut facts = vec![
+        Fact::linked("accepted", accepted, "/packages"),
+        Fact::linked("disagreements", board.disagreements(), "/disagreements"),
+        Fact::linked(
+            "builders can vote",
+            format!("{voting} of {}", board.standings.len()),
+            "/attesters",
+        ),
     ];
-    let mut months = BTreeMap::<&str, Vec<&Tally>>::new();
-    for (month, tally) in survey.records.values().flatten() {
-        months.entry(month).or_default().push(tally);
-    }
-    let bars: Vec<_> = months
-        .into_iter()
-        .map(|(month, all)| plot::Bar {
-            name: month.into(),
-            parts: Tally::sum(all).status_counts.into(),
-        })
-        .collect();
+    facts.extend(status.map(|status| Fact::linked("peers", status.peers.len(), "/peers")));
+    let rebuilds = activity.executions.len() + activity.waiting;
+    facts.extend((rebuilds > 0).then(|| Fact::linked("rebuilds to do", rebuilds, "/builds")));
+    let size = usage.map_or_else(unknown, |usage| output::bytes(usage.bytes()));
+    facts.push(Fact { label: "store size", value: size, link: None });
     html! {
-        p.lead { (summary(survey, count("accepted"), problems)) }
+        p.lead { (summary(board, counts.as_ref(), problems)) }
         ul.facts {
             @for Fact { label, value, link } in &facts {
                 li {
@@ -83,83 +96,110 @@ pub(in crate::dashboard) fn overview(
                 }
             }
         }
+        @if !board.programs.is_empty() { h2 { "Your programs" } (packages::table("Your programs", &board.programs)) }
+        h2 { "Builders" }
+        (attesters::table(view, false))
         h2 { "Health" }
-        (page::lines(&health(survey, status, free, problems)))
-        h2 { "Attestations by month" }
-        @if bars.is_empty() {
-            p { "There are no attestations from trusted builders yet. To trust someone, run " code { "assize trust add NAME TICKET" } "." }
-        } @else {
+        (page::lines(&health(view, status, problems)))
+        @if let Some(survey) = survey { (history(survey)) }
+        p.dim {
+            "Version " (env!("CARGO_PKG_VERSION"))
+            @if let Some(status) = status { ", running for " (output::duration(std::time::Duration::from_secs(status.uptime))) }
+            "."
+            @if let Some(survey) = survey {
+                " The last scan of the store took " (survey.took.as_millis()) " ms."
+                @if survey.omitted_actions > 0 { " The store contains " (survey.omitted_actions) " more actions, which are not in these lists." }
+            }
+        }
+    }
+}
+
+/// Renders the chart, once it has more than one bar.
+fn history(survey: &Survey) -> Markup {
+    let mut months = BTreeMap::<&str, Vec<&Tally>>::new();
+    for (month, tally) in survey.records.values().flatten() {
+        months.entry(month).or_default().push(tally);
+    }
+    let bar = |(month, all): (&str, Vec<&Tally>)| plot::Bar {
+        name: month.into(),
+        parts: Tally::sum(all).status_counts.into(),
+    };
+    let bars = Vec::from_iter(months.into_iter().map(bar));
+    html! {
+        @if bars.len() > 1 {
+            h2 { "Attestations by month" }
             (plot::bars("Attestations of trusted builders, by month and status", &ClaimStatus::ALL.map(attesters::status_name), &bars))
         }
-        p.dim {
-            "Version " (status.version) ", running for " (output::duration(std::time::Duration::from_secs(status.uptime)))
-            ". The last scan of the store took " (survey.took.as_millis()) " ms."
-            @if survey.omitted_actions > 0 { " The store contains " (survey.omitted_actions) " more actions, which are not in these lists." }
-        }
     }
 }
 
-fn summary(survey: &Survey, accepted: u64, problems: &[String]) -> Markup {
-    let disagreements = survey.disputes.len() + survey.equivocations.len();
+fn summary(board: &Board, counts: Option<&Counts>, problems: &[String]) -> Markup {
     html! {
-        @if !problems.is_empty() { span.error { "This node has " (output::count(problems.len(), "problem")) ", listed below. " } }
-        @if disagreements == 0 { "No builders disagree. " } @else {
-            "Please look at " a href="/disagreements" { (output::count(disagreements, "disagreement")) } " between builders. "
+        @if !problems.is_empty() { span.error { "This machine has " (output::count(problems.len(), "problem")) ", listed below. " } }
+        @if board.is_partial { "The group's statements are still being downloaded. " }
+        @else if board.disagreements() == 0 { "No builders disagree. " } @else {
+            "Please look at " a href="/disagreements" { (output::count(board.disagreements(), "disagreement")) } " between builders. "
         }
-        "Your policy accepts " (accepted) " of the " (output::count(survey.packages.len(), "build")) " that this node knows."
+        @if let Some(Counts { noun, all, accepted }) = counts {
+            "Your policy accepts " (accepted) " of the " (output::count(*all, noun))
+            @match &board.group {
+                Some(group) => { " of the group " (Plain(group.terms().name.as_str())) "." }
+                None => " that this machine knows.",
+            }
+        }
     }
 }
 
-fn health(
-    survey: &Survey,
-    status: &NodeStatus,
-    free: Option<u64>,
-    problems: &[String],
-) -> Vec<Line> {
-    let line = |good: bool, text: String| match good {
+fn check(is_good: bool, text: &str) -> Line {
+    match is_good {
         true => Line::styled(Style::Good, "✔").and(format!(" {text}")),
         false => Line::styled(Style::Busy, "!").and(format!(" {text}")),
-    };
-    let mut lines = vec![
-        line(
-            status.absent.is_empty(),
-            match status.absent.len() {
-                0 => "all configured peers are connected".into(),
-                n => format!("configured peers that are not connected: {n}"),
-            },
-        ),
-        match &status.reachable {
-            Reachable::Unknown => {
-                line(true, "no peer has tested yet if this node is reachable".into())
-            }
-            Reachable::Yes { .. } => line(true, "other nodes can connect directly".into()),
-            Reachable::Relayed { .. } => {
-                line(true, "other nodes can connect through a relay".into())
-            }
-            Reachable::No { .. } => line(false, "other nodes cannot connect to this one".into()),
-        },
-        line(
-            status.feeds.missing == 0,
-            match status.feeds.missing {
-                0 => "all known statements have been received".into(),
-                n => format!("missing statements: {n}"),
-            },
-        ),
-        line(
-            survey.equivocations.is_empty(),
-            match survey.equivocations.len() {
-                0 => "no key has signed contradicting statements".into(),
-                n => format!("{} signed contradicting statements", output::count(n, "key")),
-            },
-        ),
-    ];
-    if let Some(free) = free {
-        lines
-            .push(line(free >= DISK_FREE_MIN, format!("{} free on the disk", output::bytes(free))));
     }
-    lines.extend(missing_votes(survey).map(|text| line(false, text)));
+}
+
+fn remark(text: &str) -> Line {
+    Line::styled(Style::Dim, "·").and(format!(" {text}"))
+}
+
+fn health(view: &View<'_>, status: Option<&NodeStatus>, problems: &[String]) -> Vec<Line> {
     let problem = |text| Line::styled(Style::Error, "✘").and(format!(" {text}"));
-    problems.iter().map(problem).chain(lines).collect()
+    let mut lines = Vec::from_iter(problems.iter().map(problem));
+    lines.extend(status.map_or_else(
+        || vec![remark("no node is running, so this machine serves nothing to others")],
+        network,
+    ));
+    lines.push(match view.board.equivocations.len() {
+        0 => check(true, "no key has signed contradicting statements"),
+        keys => {
+            check(false, &format!("{} signed contradicting statements", output::count(keys, "key")))
+        }
+    });
+    lines.extend(free_space(view.store.home()).map(|free| {
+        check(free >= DISK_FREE_MIN, &format!("{} free on the disk", output::bytes(free)))
+    }));
+    // A group's members divide the work among themselves.
+    let survey = view.survey.filter(|_| view.board.group.is_none());
+    lines.extend(survey.into_iter().flat_map(missing_votes).map(|text| check(false, &text)));
+    lines
+}
+
+fn network(status: &NodeStatus) -> Vec<Line> {
+    vec![
+        match status.absent.len() {
+            0 => check(true, "all configured peers are connected"),
+            absent => check(false, &format!("configured peers that are not connected: {absent}")),
+        },
+        match &status.reachable {
+            Reachable::Unknown => remark("no peer has tested yet if this node is reachable"),
+            Reachable::Yes { .. } => check(true, "other nodes can connect directly"),
+            Reachable::Relayed { .. } => check(true, "other nodes can connect through a relay"),
+            Reachable::No { .. } => check(false, "other nodes cannot connect to this one"),
+        },
+        match status.feeds.missing {
+            0 => check(true, "all known statements have been received"),
+            missing => check(false, &format!("missing statements: {missing}")),
+        },
+    ]
 }
 
 /// Maximum number of voters whose missing votes are listed.

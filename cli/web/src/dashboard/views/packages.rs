@@ -1,32 +1,32 @@
-//! The `/packages` and `/packages/act:…` pages: the known actions and the reasons for their
-//! verdicts.
+//! The `/packages` and `/package` pages: the packages with their verdicts and their steps.
 
-use std::{
-    fs::File,
-    io::{Read as _, Seek as _, SeekFrom},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use maud::{Markup, html};
-use node::judgement::{displayed_name, package_name};
-use protocol::{id::ActionId, name::Name};
+use node::{
+    internal::{
+        listings::{self, Listing, Place},
+        packages::{JudgedPackage, Status, Step},
+        summaries::{Row, Summary},
+    },
+    machine::Call,
+    shell::quote,
+};
 use report::{
-    exit::CliError,
-    verdict::{explain, next_step},
+    exit::{CliError, Code},
+    internal::packages::{builders, mark, reason},
+    output,
 };
 use serde::Deserialize;
-use store::Store;
+use trust::{date::Day, verdict::Outcome};
 
-use super::{Part, outcome, part};
+use super::{Part, View, actions, outcome, part};
 use crate::dashboard::{
     names::PeerNames,
     page::{self, Plain},
-    results,
-    survey::{Package, Survey},
 };
 
-/// Maximum number of bytes to show from the end of a log.
-const LOG_BYTES_MAX: u64 = 64 << 10;
+const OUTCOMES: [&str; 4] = ["accepted", "pending", "disputed", "untrusted"];
 
 /// Query parameters for the package list.
 #[derive(Debug, Default, Deserialize)]
@@ -39,47 +39,87 @@ pub(in crate::dashboard) struct Wanted {
     part: usize,
 }
 
-/// Renders the list of packages.
-pub(in crate::dashboard) fn list(
-    survey: &Survey,
-    names: &Arc<PeerNames>,
-    wanted: &Wanted,
-) -> Markup {
-    const OUTCOMES: [&str; 4] = ["accepted", "pending", "disputed", "untrusted"];
-    let unknown = Name::unknown();
-    let peer_name =
-        |package: &Package| names.get(&package.action).filter(|_| package.name == unknown);
-    let is_wanted = |package: &&Package| {
-        (wanted.outcome.is_empty() || results::outcome_name(&package.outcome) == wanted.outcome)
-            && (wanted.q.is_empty()
-                || package.name.as_str().contains(&wanted.q)
-                || peer_name(package).is_some_and(|name| name.as_str().contains(&wanted.q))
-                || package.action.to_string().starts_with(&wanted.q))
-    };
-    let found: Vec<_> = survey.packages.iter().filter(is_wanted).collect();
-    let Part { shown, number, total } = part(&found, wanted.part);
-    let unnamed = shown.iter().filter(|package| package.name == unknown);
-    names.look_up(unnamed.map(|package| package.action));
-    let row = |package: &&Package| {
-        let name = match peer_name(package) {
-            Some(name) => html! { span.dim { (Plain(name.as_str())) " (according to a peer)" } },
-            None => page::package(&package.name),
-        };
+/// Query parameters for one package. Several places can have a package of one name.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(in crate::dashboard) struct Chosen {
+    name: String,
+    place: String,
+    part: usize,
+}
+
+/// Returns `true` if a status belongs to one of the [`OUTCOMES`].
+pub(super) fn has_outcome(row: &Row, word: &str) -> bool {
+    match row.summary.as_ref().map(|summary| summary.status) {
+        Some(Status::Accepted | Status::BuiltHere) => word == "accepted",
+        Some(Status::Disputed | Status::Dissent) => word == "disputed",
+        Some(Status::Pending) => word == "pending",
+        Some(Status::Untrusted) => word == "untrusted",
+        Some(Status::Unknown) | None => false,
+    }
+}
+
+fn place(listing: &Listing) -> String {
+    match &listing.place {
+        Place::Pinned(_) => "pinned".into(),
+        Place::Installed(_) => "installed".into(),
+        Place::Set(set) => set.nar.to_string(),
+    }
+}
+
+fn address(listing: &Listing) -> String {
+    let mut query = url::form_urlencoded::Serializer::new(String::new());
+    let query = query.append_pair("name", &listing.name).append_pair("place", &place(listing));
+    format!("/package?{}", query.finish())
+}
+
+fn status(status: Status) -> Markup {
+    let (style, word) = mark(status);
+    page::styled(style, word)
+}
+
+/// Renders a table of packages.
+pub(super) fn table<'r>(caption: &str, rows: impl IntoIterator<Item = &'r Row>) -> Markup {
+    let row = |Row { listing, summary, .. }: &Row| {
         html! {
-            td { a href={ "/packages/" (package.action) } { (name) } }
-            td { (outcome(&package.outcome)) }
-            td { (Plain(&package.reasons)) }
-            td.number { (package.votes) }
-            td { (page::action(&package.action.to_string())) }
+            td {
+                a href=(address(listing)) { (Plain(listing.name.trim_matches('"'))) }
+                @if let Place::Pinned(_) = listing.place { span.dim { " pinned" } }
+            }
+            @if let Some(Summary { version, status: verdict, builders: agreeing, dissenters, .. }) = summary {
+                td { (Plain(version.as_deref().unwrap_or_default())) }
+                td { (status(*verdict)) }
+                td {
+                    (Plain(builders(agreeing)))
+                    @if !dissenters.is_empty() { " " span.error { "≠ " (Plain(builders(dissenters))) } }
+                }
+            } @else {
+                td {} td.dim { "being judged" } td {}
+            }
         }
     };
-    let rows: Vec<_> = shown.iter().map(row).collect();
-    let query: String = url::form_urlencoded::Serializer::new(String::new())
-        .append_pair("q", &wanted.q)
-        .append_pair("outcome", &wanted.outcome)
-        .finish();
+    let rows = Vec::from_iter(rows.into_iter().map(row));
+    html! { div.packages { (page::table(caption, &["Package", "Version", "Verdict", "Same bytes from"], &rows)) } }
+}
+
+/// Renders the list of packages, and then the builds that belong to none of them.
+pub(in crate::dashboard) fn list(
+    view: &View<'_>,
+    names: Option<&Arc<PeerNames>>,
+    wanted: &Wanted,
+) -> Markup {
+    let is_wanted = |row: &&Row| {
+        row.listing.name.to_lowercase().contains(&wanted.q.to_lowercase())
+            && (wanted.outcome.is_empty() || has_outcome(row, &wanted.outcome))
+    };
+    let section = |title: &str, all: &[Row]| {
+        let rows = Vec::from_iter(all.iter().filter(is_wanted));
+        html! { @if !rows.is_empty() { h2 { (title) } (table(title, rows)) } }
+    };
+    let next = view.board.group.as_ref().map(|group| Day::from_time(group.packages(u64::MAX).from));
+    let has_package = view.rows().any(|row| is_wanted(&row));
     html! {
-        p.lead { "These are the builds that this node has heard of, and what your policy says about each." }
+        p.lead { "This is what your policy says about each package. A package is accepted only if every step from its sources is." }
         form method="get" action="/packages" role="search" {
             label { "Name or action" input type="search" name="q" value=(Plain(&wanted.q)) maxlength="128"; }
             label {
@@ -91,50 +131,76 @@ pub(in crate::dashboard) fn list(
             }
             button { "Show" }
         }
-        p { (found.len()) " found. Names from peers are not verified." }
-        (page::table("Packages", &["Package", "Verdict", "Reason", "Votes", "Action"], &rows))
-        (page::parts(&format!("/packages?{query}&part="), number, total))
+        (section("Your programs", &view.board.programs))
+        @match view.catalogue {
+            Some(Ok(catalogue)) => {
+                (section("Packages of the group", &catalogue.current))
+                @if let Some(day) = next { (section(&format!("The next set, from {day}"), &catalogue.waiting)) }
+            }
+            Some(Err(error)) => (page::failed(error)),
+            None => p role="status" { "The group's packages are being judged." },
+        }
+        (actions::list(view, names, &actions::Filter { text: &wanted.q, outcome: &wanted.outcome, part: wanted.part }, has_package))
     }
 }
 
 /// Renders the page for one package.
 pub(in crate::dashboard) fn show(
-    survey: &Survey,
-    store: &Store,
-    action: &ActionId,
+    view: &View<'_>,
+    call: &Call,
+    chosen: &Chosen,
 ) -> Result<(String, Markup), CliError> {
-    let package = displayed_name(store, action)?;
-    let verdict = survey.judgement.verdict(action, &package_name(store, action)?)?;
-    let dispute = survey.judgement.dispute(action)?;
-    let log = log(store, action)?;
-    let body = html! {
-        p.lead { "Under your policy, this build is " (outcome(&verdict.outcome)) ". " (Plain(results::reasons(&verdict))) }
-        @if let Some(next) = next_step(&verdict, true) { p.sentence { (page::prose(&next)) "." } }
-        @if !dispute.sides.is_empty() { h2 { "Results" } (results::cards(&dispute)) }
-        @if !dispute.severities.is_empty() {
-            p { a href={ "/disagreements/" (action) } { "Compare the outputs" } }
-        }
-        details { summary { "The votes under your policy" } (page::lines(&explain(action, &package, &verdict))) }
-        p.dim { "The action of this build is " code { (action) } "." }
-        @if let Some(log) = log {
-            h2 { "Log" }
-            p { "The end of the log from the latest execution on this machine." }
-            (page::log("Log", &log, 500))
-        }
+    let is_chosen =
+        |row: &&Row| row.listing.name == chosen.name && place(&row.listing) == chosen.place;
+    let Some(Row { listing, .. }) = view.rows().find(is_chosen) else {
+        return Err(CliError::new(Code::NotFound, "unknown package")
+            .hint("choose one from the list of packages"));
     };
-    Ok((format!("Votes on {}", page::title(&package)), body))
+    let name = output::plain(listing.name.trim_matches('"'));
+    let command = quote(&listing.name);
+    let package = listings::judge(call, &view.board.judgement, listing)?;
+    let Some((package, deciding)) =
+        package.as_ref().and_then(|package| Some((package, package.deciding_step()?)))
+    else {
+        let body = html! { p.lead { "No known recipe gives this program. To find its votes, run " code { "assize why " (Plain(command)) } "." } };
+        return Ok((name, body));
+    };
+    let body = html! {
+        @if package.status() == Status::Unknown {
+            p.lead { "The recipe reads files that this machine has not downloaded. To get them and the verdict, run " code { "assize why " (Plain(&command)) } "." }
+        } @else {
+            p.lead { "Under your policy, this package is " (status(package.status())) ". " (Plain(reason(package, deciding))) "." }
+        }
+        @if deciding.is_contested() { p { a href={ "/disagreements/" (deciding.action) } { "Compare the outputs, and find out who is right" } } }
+        @if let Some(description) = package.root().and_then(|root| root.description.as_ref()) { p.sentence { (Plain(description)) } }
+        h2 { "Steps" }
+        (steps(package, &format!("{}&part=", address(listing)), chosen.part))
+    };
+    let version = package.version().map(|version| format!(" {}", output::plain(version)));
+    Ok((name + &version.unwrap_or_default(), body))
 }
 
-/// Returns the end of an action's log.
-fn log(store: &Store, action: &ActionId) -> Result<Option<Vec<u8>>, CliError> {
-    let mut file = match File::open(store.log_path(action)) {
-        Ok(file) => file,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error.into()),
+/// Lists the steps from the last to the first, with those that are not accepted before the others.
+fn steps(package: &JudgedPackage, address: &str, wanted: usize) -> Markup {
+    let mut all = Vec::from_iter(package.steps.iter().rev());
+    all.sort_by_key(|step| {
+        (!step.is_contested(), matches!(step.verdict.outcome, Outcome::Accepted { .. }))
+    });
+    let Part { shown, number, total } = part(&all, wanted);
+    let row = |step: &&Step| {
+        html! {
+            td { a href={ "/packages/" (step.action) } { (Plain(step.name.as_str())) } }
+            td { (outcome(&step.verdict.outcome)) }
+            td {
+                (Plain(builders(step.voters())))
+                @if step.dissenters().next().is_some() { " " span.error { "≠ " (Plain(builders(step.dissenters()))) } }
+            }
+        }
     };
-    let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(LOG_BYTES_MAX)))?;
-    let mut end = Vec::new();
-    file.take(LOG_BYTES_MAX).read_to_end(&mut end)?;
-    Ok(Some(end))
+    let later = package.total - package.steps.len();
+    html! {
+        (page::table("Steps", &["Step", "Verdict", "Same bytes from"], &Vec::from_iter(shown.iter().map(row))))
+        (page::parts(address, number, total))
+        @if later > 0 { p.dim { "Nobody has built the inputs of " (output::count(later, "further step")) "." } }
+    }
 }

@@ -19,6 +19,7 @@ use trust::policy::Preset;
 
 use super::{Part, part};
 use crate::dashboard::{
+    board::Board,
     page::{self, Plain},
     survey::Survey,
 };
@@ -44,10 +45,11 @@ pub(in crate::dashboard) struct Wanted {
 pub(in crate::dashboard) fn policy(
     machine: &Machine,
     store: &Arc<Store>,
+    board: &Board,
     survey: &Survey,
     wanted: &Wanted,
 ) -> Result<Markup, CliError> {
-    let current = survey.judgement.policy();
+    let current = board.judgement.policy();
     let preset = current.package_policies().find_map(|part| part.preset());
     // The number of possible voters: the attesters in the roster, and this machine.
     let everybody = survey.records.len() + 1;
@@ -64,9 +66,9 @@ pub(in crate::dashboard) fn policy(
             let begun = Instant::now();
             let trial = if wanted.all { LONG_TRIAL_TIME_MAX } else { TRIAL_TIME_MAX };
             let mut tried = 0;
-            let packages = survey.packages.iter().take_while(|_| begun.elapsed() < trial);
+            let packages = survey.builds.iter().take_while(|_| begun.elapsed() < trial);
             let actions = packages.inspect(|_| tried += 1).map(|package| package.action);
-            let mut changes = policy::changes(store, actions, &survey.judgement, &then)?;
+            let mut changes = policy::changes(store, actions, &board.judgement, &then)?;
             for change in &mut changes {
                 change.package = displayed_name(store, &page::parse(&change.action)?)?;
             }
@@ -99,9 +101,9 @@ pub(in crate::dashboard) fn policy(
         }
         @if let Some((changes, tried)) = changes {
             (changed(&changes, wanted, k, everybody))
-            @if tried < survey.packages.len() {
+            @if tried < survey.builds.len() {
                 p {
-                    "The first " (tried) " of " (survey.packages.len()) " packages were tried. "
+                    "The first " (tried) " of " (survey.builds.len()) " packages were tried. "
                     @if !wanted.all { a href={ "/policy?rule=" (wanted.rule) "&k=" (k) "&all=true" } { "Try all packages" } }
                 }
             }

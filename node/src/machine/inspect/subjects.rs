@@ -6,16 +6,19 @@ use attest::judgement::TrustState;
 use eval::{BUILD_FILE, Mode};
 use platform::{paths::Real as _, shell::find_command};
 use protocol::id::{ActionId, NarHash};
-use run::profile::{CURRENT, Installed};
+use run::profile::{CURRENT, Installed, Selection};
 use store::{PrefixMatch, Store};
 
-use super::{
-    listings::{self, Listing, Place},
-    packages::JudgedPackage,
-    producers::{self, Origin, Wanted},
-};
 use crate::machine::{
-    Call, Error, Project, Result, error::extra::ExtraError, install::pinning, single_root,
+    Call, Error, Project, Result,
+    error::extra::ExtraError,
+    install::pinning,
+    single_root,
+    votes::{
+        listings::{self, Listing, Place},
+        packages::JudgedPackage,
+        producers::{self, Origin, Wanted},
+    },
 };
 
 pub enum Subject {
@@ -107,10 +110,19 @@ impl Finder<'_> {
     /// The subject is the installed output, which the package may no longer give.
     fn program(&self, command: &str, place: Place) -> Result<Subject> {
         let listing = Listing { name: command.into(), place };
-        if let Some(package) = listings::judge(self.call, &self.trust()?, &listing)? {
+        let program = listing.program().expect("the callers pass programs");
+        let judge = || listings::judge(self.call, &self.trust()?, &listing);
+        let mut package = judge()?;
+        // The cache may have lost the outputs that the recipe reads. An evaluation gets them again.
+        let Selection { attribute, .. } = &program.from;
+        if package.is_none()
+            && self.call.evaluate(&(&program.from).into(), Some(attribute), Mode::Build).is_ok()
+        {
+            package = judge()?;
+        }
+        if let Some(package) = package {
             return Ok(Subject::Package(package));
         }
-        let program = listing.program().expect("the callers pass programs");
         self.claimed_output(&Wanted::Output(program.nar), command)
     }
 

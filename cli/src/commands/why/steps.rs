@@ -1,0 +1,107 @@
+//! Lists the steps of a package, with the work that remains.
+
+use std::{collections::BTreeMap, process::ExitCode};
+
+use node::substitute;
+use report::{
+    Context,
+    exit::CliError,
+    output::{self, Style},
+    verdict::exit_code,
+};
+use serde_json::json;
+use trust::{
+    resolve::{NodeState, OutputSource, Resolution},
+    verdict::Verdict,
+};
+
+/// Maximum number of dependencies that are listed without `--all`.
+const LISTED_MAX: usize = 8;
+
+/// Prints the status of the derivations, and a summary of the remaining work. Without `all`, a
+/// long list is reduced to the roots and the first builds that can begin.
+pub(super) fn print_all(
+    context: &Context,
+    resolution: &Resolution,
+    remote: &[node::machine::ClusterResult],
+    all: bool,
+) -> Result<ExitCode, CliError> {
+    if context.json {
+        let mut data = json!(resolution);
+        if !remote.is_empty() {
+            data["cluster"] = json!(remote);
+        }
+        output::json("resolution", &data)?;
+    }
+    let remote =
+        BTreeMap::from_iter(remote.iter().map(|result| (result.derivation, &result.executor)));
+    let names: BTreeMap<_, _> =
+        resolution.nodes.iter().map(|node| (node.derivation, &node.name)).collect();
+    let mut execute = 0;
+    let mut code = ExitCode::SUCCESS;
+    let is_whole = all || resolution.nodes.len() <= LISTED_MAX;
+    let mut listed = 0;
+    for node in &resolution.nodes {
+        let todo = if node.fetch { "fetch" } else { "build" };
+        let line = match &node.state {
+            NodeState::Accepted { by: OutputSource::Local, .. } => {
+                format!("{}  {}", Style::Good.paint("built here"), node.name)
+            }
+            NodeState::Accepted { by: OutputSource::Quorum, verdict, .. } => {
+                format!("{}  {}: {}", Style::Good.paint("accepted"), node.name, voters(verdict))
+            }
+            NodeState::Execute { verdict, .. } => {
+                execute += usize::from(!remote.contains_key(&node.derivation));
+                code = exit_code(&verdict.outcome);
+                format!("{}  {}: {verdict}", Style::Busy.paint(&format!("to {todo}")), node.name)
+            }
+            NodeState::Blocked { on } => {
+                let on: Vec<_> = on
+                    .iter()
+                    .take(5)
+                    .filter_map(|id| names.get(id))
+                    .map(|name| name.as_str())
+                    .collect();
+                format!(
+                    "{}  {}: waits for {}",
+                    Style::Dim.paint("to build"),
+                    node.name,
+                    on.join(", ")
+                )
+            }
+        };
+        let line = remote.get(&node.derivation).map_or(line, |url| {
+            format!("{}  {}: {}", Style::Busy.paint("built"), node.name, by_cluster(url))
+        });
+        let is_next = matches!(node.state, NodeState::Execute { .. }) && listed < LISTED_MAX;
+        if !context.json && (is_whole || node.root || is_next) {
+            output::say(&line)?;
+            listed += 1;
+        }
+    }
+    let bytes = substitute::total(&resolution.download);
+    context.tell(&format!(
+        "{execute} to execute now; {} to download, {}",
+        output::count(resolution.download.len(), "archive"),
+        output::bytes(bytes)
+    ));
+    if !context.json && listed < resolution.nodes.len() {
+        let total = resolution.nodes.len();
+        context.tell(&output::hint(&format!("add `--all` to list all {total} derivations")));
+    }
+    Ok(code)
+}
+
+pub(super) fn by_cluster(url: &str) -> String {
+    output::plain(&format!("executed by your cluster {url}; not a vote"))
+}
+
+/// Lists the builders of accepted outputs, and those that have got other ones.
+fn voters(verdict: &Verdict) -> String {
+    let votes = verdict.reasoning.sides.iter().take(1).flat_map(|side| &side.votes);
+    let agreeing = output::list(votes.filter(|vote| vote.counts).map(|vote| &vote.voter));
+    match output::list(verdict.dissenters().map(|vote| &vote.voter)) {
+        nobody if nobody.is_empty() => agreeing,
+        dissenters => format!("{agreeing}; {dissenters} got different outputs"),
+    }
+}

@@ -1,0 +1,148 @@
+//! The verdicts on packages, and the standings of builders. Neither needs a scan of all statements.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use node::{
+    Machine, attest,
+    internal::{
+        listings,
+        summaries::{self, Row},
+        within_store,
+    },
+    judgement::TrustState,
+    machine::Call,
+};
+use protocol::id::ActionId;
+use report::{
+    disputes::{Equivocator, equivocations},
+    exit::CliError,
+    internal::{
+        findings::{self, Finding},
+        standings::{self, Standings},
+    },
+};
+use store::Store;
+use trust::group::Document;
+
+/// Maximum number of disagreements. Only the most serious ones are kept.
+const DISPUTES_MAX: usize = 5_000;
+
+/// Interval at which a page gets the verdicts that have been reached so far.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The facts that every page needs.
+pub(super) struct Board {
+    /// The roster, policy and statements that the verdicts are based on.
+    pub(super) judgement: TrustState,
+    pub(super) group: Option<Document>,
+    /// The pinned and the installed programs.
+    pub(super) programs: Vec<Row>,
+    /// The steps of those programs.
+    pub(super) steps: BTreeSet<ActionId>,
+    pub(super) equivocations: Vec<Equivocator>,
+    /// The disagreements, most serious first.
+    pub(super) disputes: Vec<Finding>,
+    pub(super) standings: Standings,
+    /// `true` while the store has only those statements of the group that the programs need.
+    pub(super) is_partial: bool,
+}
+
+impl Board {
+    pub(super) fn take(
+        machine: &Machine,
+        store: &Arc<Store>,
+        show_first: Option<&dyn Fn(Self) -> bool>,
+    ) -> Result<Self, CliError> {
+        let call = within_store(&machine.unattended().default_call());
+        let mut board = Self::without_names(&call, store)?;
+        // The first search for the names can take long.
+        if let Some(show) = show_first.filter(|_| !board.disputes.is_empty()) {
+            show(std::mem::replace(&mut board, Self::without_names(&call, store)?));
+        }
+        findings::add_labels(&call, store, &board.judgement, &mut board.disputes)?;
+        Ok(board)
+    }
+
+    fn without_names(call: &Call, store: &Arc<Store>) -> Result<Self, CliError> {
+        let judgement = call.judgement(store, None)?;
+        let mut disputes = findings::all(store, &judgement)?;
+        let standings = standings::all(&judgement, &disputes);
+        disputes.truncate(DISPUTES_MAX);
+        let mut programs = Vec::new();
+        let mut steps = BTreeSet::new();
+        for listing in listings::programs(call)? {
+            let package = listings::judge(call, &judgement, &listing)?;
+            let summary = summaries::for_program(store, &judgement, &listing, package.as_ref())?;
+            steps.extend(package.iter().flat_map(|package| &package.steps).map(|step| step.action));
+            programs.push(Row { listing, summary: Some(summary), is_current: true });
+        }
+        let equivocations = equivocations(&judgement, store)?;
+        let group = call.machine.group()?;
+        let is_partial = summaries::has_excerpts(call, store)?;
+        Ok(Self {
+            judgement,
+            group,
+            programs,
+            steps,
+            equivocations,
+            disputes,
+            standings,
+            is_partial,
+        })
+    }
+
+    pub(super) fn disagreements(&self) -> usize {
+        self.disputes.len() + self.equivocations.len()
+    }
+}
+
+/// The packages of the group.
+#[derive(Default)]
+pub(super) struct Catalogue {
+    pub(super) current: Vec<Row>,
+    /// The packages of the next set, while its delay lasts.
+    pub(super) waiting: Vec<Row>,
+    /// The steps of all those packages. `None` until each has been judged.
+    pub(super) steps: Option<BTreeSet<ActionId>>,
+}
+
+impl Catalogue {
+    pub(super) fn take(
+        machine: &Machine,
+        store: &Arc<Store>,
+        show: &dyn Fn(Self) -> bool,
+    ) -> Result<Self, CliError> {
+        let call = machine.unattended().default_call();
+        let Some(group) = machine.group()? else {
+            return Ok(Self { steps: Some(BTreeSet::new()), ..Self::default() });
+        };
+        // The overview shows the faults of mirrors, and the store's votes still count.
+        let _ = call.ask_mirrors(store);
+        let begun = attest::now();
+        let (set, next) = (group.packages(begun), group.packages(u64::MAX));
+        // On a busy node, the first verdicts are outdated before the last ones are reached.
+        let is_done = |row: &Row| {
+            row.is_current || row.summary.as_ref().is_some_and(|summary| summary.judged >= begun)
+        };
+        loop {
+            let current = summaries::summarize(&call, store, set, PROGRESS_INTERVAL)?;
+            let waiting = match set == next {
+                true => Vec::new(),
+                false => summaries::summarize(&call, store, next, PROGRESS_INTERVAL)?,
+            };
+            let rows = || current.iter().chain(&waiting);
+            let is_finished = rows().all(is_done);
+            let remembered =
+                rows().filter_map(|row| listings::remembered_actions(&call, &row.listing));
+            let steps = is_finished
+                .then(|| remembered.flat_map(|known| Vec::from_iter(known.actions())).collect());
+            let catalogue = Self { current, waiting, steps };
+            if is_finished {
+                return Ok(catalogue);
+            }
+            if !show(catalogue) {
+                return Ok(Self::default());
+            }
+        }
+    }
+}

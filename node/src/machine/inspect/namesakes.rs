@@ -1,0 +1,264 @@
+//! Finds another build with the name of a package, and explains how it differs.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
+
+use attest::judgement::TrustState;
+use eval::Evaluation;
+use futures::{StreamExt as _, stream};
+use net::control::NodeClient;
+use protocol::{
+    id::{ActionId, NarHash},
+    name::Name,
+    statement::Body,
+};
+use serde::Serialize;
+use store::{Realisation, Store};
+use trust::roster::SELF;
+
+use super::divergence::{Build, Comparer};
+pub use super::divergence::{Cause, Change};
+use crate::{
+    machine::{
+        Call, Result,
+        notice::Notice,
+        votes::{listings, packages::JudgedPackage},
+    },
+    realise::Realised,
+};
+
+/// Number of this machine's latest builds that are searched.
+const OWN_BUILDS_MAX: usize = 20_000;
+
+/// Number of each builder's latest statements that are searched for the producers of inputs.
+const STATEMENTS_MAX: u64 = 4096;
+
+/// Number of attested actions whose names are requested from peers, beginning with the latest.
+const LOOKUPS_MAX: usize = 256;
+const CONCURRENT_LOOKUPS_MAX: usize = 8;
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Another build with the name of a package, and the causes of the difference.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Namesake {
+    pub name: Name,
+    pub action: ActionId,
+    #[serde(flatten)]
+    pub maker: Maker,
+    /// There is at least one cause.
+    pub causes: Vec<Cause>,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "by", rename_all = "camelCase")]
+pub enum Maker {
+    /// A builder has signed the action, and a peer has named it.
+    Builder { builder: Name },
+    /// A set of the group has the package.
+    Group { version: Option<String> },
+    /// This machine has built the action at that time.
+    #[serde(rename = "self")]
+    Own { finished: u64 },
+}
+
+/// The places in which a search may look.
+pub struct Search<'s> {
+    pub call: &'s Call,
+    pub store: &'s Arc<Store>,
+    pub trust: &'s TrustState,
+    pub node: Option<&'s NodeClient>,
+    /// Maximum size of an archive that is downloaded for the comparison, in bytes.
+    pub download_max: u64,
+}
+
+/// The latest attestations of other builders.
+#[derive(Default)]
+struct Attested {
+    /// The actions with their builders, with the latest first.
+    actions: Vec<(ActionId, Name)>,
+    producers: BTreeMap<NarHash, ActionId>,
+}
+
+impl Search<'_> {
+    /// Returns a namesake that has votes which `package` lacks.
+    pub fn voted(&self, package: &JudgedPackage) -> Result<Option<Namesake>> {
+        let voters = other_voters(package);
+        if voters.is_empty()
+            && let Some(found) = self.in_group(package)?
+        {
+            return Ok(Some(found));
+        }
+        // The members build the same set, so none of them has a reason for other inputs.
+        match self.call.group_tree(&package.directory) {
+            Some(_) => Ok(None),
+            None => self.at_peers(package, &voters),
+        }
+    }
+
+    /// Returns the latest namesake that this machine has built.
+    pub fn earlier(&self, package: &JudgedPackage) -> Result<Option<Namesake>> {
+        let Some(root) = package.root() else { return Ok(None) };
+        let current = package.last_step().map(|last| last.action);
+        let Some(built) = earlier_build(self.store, &root.name, current)? else { return Ok(None) };
+        let maker = Maker::Own { finished: built.finished };
+        self.explain(package, Build::Action(built.action), built.action, maker, BTreeMap::new())
+    }
+
+    /// Returns another build of the package that has votes, from one of the group's sets.
+    pub fn in_group(&self, package: &JudgedPackage) -> Result<Option<Namesake>> {
+        let Some(root) = package.root() else { return Ok(None) };
+        let is_namesake = |name: &str| name == root.attribute || name == root.name.as_str();
+        let sets = listings::sets(self.call)?;
+        for listing in sets.iter().flat_map(listings::in_set) {
+            if is_namesake(&listing.name)
+                && let Ok(Some(other)) =
+                    listings::judge(&self.call.unattended(), self.trust, &listing)
+                && let Some(last) = other.last_step().filter(|_| !other_voters(&other).is_empty())
+            {
+                self.call.machine.add_sources(self.store, &other.evaluation)?;
+                let maker = Maker::Group { version: other.version().map(Into::into) };
+                let theirs = Build::Derivation(&other, last.derivation);
+                if let found @ Some(_) =
+                    self.explain(package, theirs, last.action, maker, BTreeMap::new())?
+                {
+                    return Ok(found);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// `voters` have built the package itself, so their other builds explain nothing.
+    fn at_peers(
+        &self,
+        package: &JudgedPackage,
+        voters: &BTreeSet<&Name>,
+    ) -> Result<Option<Namesake>> {
+        let (Some(node), Some(root)) = (self.node, package.root()) else { return Ok(None) };
+        let Attested { mut actions, producers } = self.attested(voters)?;
+        let own = BTreeSet::from_iter(package.steps.iter().map(|step| step.action));
+        actions.retain(|(action, _)| !own.contains(action));
+        actions.truncate(LOOKUPS_MAX);
+        let name_of = async |(action, builder): (ActionId, Name)| {
+            let name = node.lookup(action).await.ok().flatten().and_then(|known| known.name);
+            (name.as_ref() == Some(&root.name)).then_some((action, builder))
+        };
+        let first = async {
+            let all = stream::iter(actions).map(name_of).buffered(CONCURRENT_LOOKUPS_MAX);
+            let mut found = pin!(all.filter_map(std::future::ready));
+            tokio::time::timeout(LOOKUP_TIMEOUT, found.next()).await.ok().flatten()
+        };
+        let Some((action, builder)) = self.call.block_on(first)? else { return Ok(None) };
+        self.explain(package, Build::Action(action), action, Maker::Builder { builder }, producers)
+    }
+
+    fn attested(&self, except: &BTreeSet<&Name>) -> Result<Attested> {
+        let mut attested = Attested::default();
+        let mut dated = Vec::new();
+        for (key, builder) in self.trust.voters().keys() {
+            if builder.as_str() == SELF || except.contains(builder) {
+                continue;
+            }
+            let first = self.store.head(key)?.len().saturating_sub(STATEMENTS_MAX);
+            for signed in self.store.statements(key, first) {
+                let signed = signed?;
+                let statement = signed.statement();
+                if let Body::Built(built) = &statement.body {
+                    let outputs = built.outputs.values();
+                    attested.producers.extend(outputs.map(|output| (output.nar, built.action)));
+                    dated.push(([statement.time, statement.seq], built.action, builder.clone()));
+                }
+            }
+        }
+        dated.sort();
+        attested.actions =
+            dated.into_iter().rev().map(|(_, action, name)| (action, name)).collect();
+        Ok(attested)
+    }
+
+    fn explain(
+        &self,
+        package: &JudgedPackage,
+        other: Build<'_>,
+        action: ActionId,
+        maker: Maker,
+        producers: BTreeMap<NarHash, ActionId>,
+    ) -> Result<Option<Namesake>> {
+        let Self { call, store, node, download_max, .. } = *self;
+        let Some(root) = package.root() else { return Ok(None) };
+        let evaluation = &package.evaluation;
+        call.machine.add_sources(store, evaluation)?;
+        let comparer = Comparer { call, store, evaluation, node, producers, download_max };
+        let causes =
+            comparer.compare(other, Build::Derivation(package, root.derivation), &root.name)?;
+        Ok((!causes.is_empty()).then(|| Namesake {
+            name: root.name.clone(),
+            action,
+            maker,
+            causes,
+        }))
+    }
+}
+
+/// Returns the other builders that have voted on a package's last step.
+fn other_voters(package: &JudgedPackage) -> BTreeSet<&Name> {
+    let sides = package.last_step().into_iter().flat_map(|last| &last.verdict.reasoning.sides);
+    let voters = sides.flat_map(|side| &side.votes).map(|vote| &vote.voter);
+    voters.filter(|voter| voter.as_str() != SELF).collect()
+}
+
+/// Returns this machine's latest build of that name, apart from `current`.
+fn earlier_build(
+    store: &Store,
+    name: &Name,
+    current: Option<ActionId>,
+) -> Result<Option<Realisation>> {
+    let inputs = match current {
+        Some(current) => {
+            store.action(&current)?.iter().flat_map(|action| action.inputs()).copied().collect()
+        }
+        None => BTreeSet::new(),
+    };
+    for built in store.realisations()?.take(OWN_BUILDS_MAX) {
+        let built = built?;
+        // The step before the last one often has the package's name, too.
+        let is_part = built.outputs.values().any(|output| inputs.contains(&output.nar));
+        if built.name == *name && Some(built.action) != current && !is_part {
+            return Ok(Some(built));
+        }
+    }
+    Ok(None)
+}
+
+impl Call {
+    /// Tells why the roots of a finished build were executed, if earlier builds have their names.
+    pub(crate) fn explain_repetition(
+        &self,
+        store: &Arc<Store>,
+        evaluation: &Evaluation,
+        realised: &Realised,
+    ) -> Result<()> {
+        let producers = BTreeMap::new();
+        let comparer =
+            Comparer { call: self, store, evaluation, node: None, producers, download_max: 0 };
+        let mut executed = evaluation.roots.iter().filter_map(|root| {
+            let (action, _) = realised.roots.get(&root.derivation)?;
+            realised.executed.contains(action).then_some((&root.name, *action))
+        });
+        // One root is enough, because the search reads many builds, and the others often follow it.
+        let Some((name, action)) = executed.next() else { return Ok(()) };
+        let Some(built) = earlier_build(store, name, Some(action))? else { return Ok(()) };
+        let causes = comparer.compare(Build::Action(built.action), Build::Action(action), name)?;
+        if !causes.is_empty() {
+            let maker = Maker::Own { finished: built.finished };
+            let namesake = Namesake { name: name.clone(), action: built.action, maker, causes };
+            self.machine.tell(Notice::BuiltAgain(&namesake));
+        }
+        Ok(())
+    }
+}

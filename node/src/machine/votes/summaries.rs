@@ -1,0 +1,195 @@
+//! The verdicts on many packages, for pages. Judging a whole set takes minutes, so the results are
+//! cached, and each call renews the oldest. No decision depends on them.
+
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use attest::judgement::{Excerpts as _, TrustState};
+use protocol::{id::ActionId, name::Name};
+use serde::{Deserialize, Serialize};
+use store::Store;
+use trust::{group::PackageSet, verdict::Side};
+
+use super::{
+    listings::{self, Listing},
+    packages::{JudgedPackage, Status},
+};
+use crate::machine::{Call, Error, Result};
+
+/// Maximum age of a current summary, in seconds. Votes become stale without any new statement.
+const AGE_MAX: u64 = 3600;
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Summary {
+    pub version: Option<String>,
+    pub status: Status,
+    /// The builders that agree in all steps.
+    pub builders: Vec<Name>,
+    /// The builders that have got other outputs in the deciding step.
+    pub dissenters: Vec<Name>,
+    /// The time of the verdict.
+    pub judged: u64,
+    /// A hash of the statements and the roster at that time.
+    state: String,
+}
+
+impl Summary {
+    pub fn new(package: &JudgedPackage) -> Self {
+        let contested = package.deciding_step().filter(|step| step.is_contested());
+        Self {
+            version: package.version().map(Into::into),
+            status: package.status(),
+            builders: package.builders().into_iter().cloned().collect(),
+            dissenters: contested.iter().flat_map(|step| step.dissenters()).cloned().collect(),
+            judged: attest::now(),
+            state: String::new(),
+        }
+    }
+
+    /// Returns the summary of a package that cannot be evaluated.
+    pub fn unknown() -> Self {
+        Self {
+            version: None,
+            status: Status::Unknown,
+            builders: Vec::new(),
+            dissenters: Vec::new(),
+            judged: attest::now(),
+            state: String::new(),
+        }
+    }
+}
+
+pub struct Row {
+    pub listing: Listing,
+    /// `None` if there has been no time to judge the package.
+    pub summary: Option<Summary>,
+    /// `false` if statements have arrived since the summary was made.
+    pub is_current: bool,
+}
+
+/// Returns a row for each package of a set. Judges packages until `time` is over.
+pub fn summarize(
+    call: &Call,
+    store: &Arc<Store>,
+    set: &PackageSet,
+    time: Duration,
+) -> Result<Vec<Row>> {
+    let begun = Instant::now();
+    let call = &call.unattended();
+    let trust = call.judgement(store, None)?;
+    let state = state(store, &trust)?;
+    let policy = call.chosen_policy()?.unwrap_or_default();
+    let key = |listing: &Listing| {
+        format!("summary {:?} {} {} {policy}", store.home(), set.nar, listing.name)
+    };
+    let cached = |listing: Listing| {
+        let json = call.machine.cache().get(key(&listing).as_bytes());
+        let summary: Option<Summary> = json.and_then(|json| serde_json::from_slice(&json).ok());
+        let is_current = summary.as_ref().is_some_and(|summary| {
+            summary.state == state && attest::now().abs_diff(summary.judged) < AGE_MAX
+        });
+        Row { listing, summary, is_current }
+    };
+    let mut rows = Vec::from_iter(listings::in_set(set).map(cached));
+    let disputed: BTreeSet<ActionId> = store.disputed_actions()?.into_iter().collect();
+    let mut outdated = Vec::from_iter(rows.iter_mut().filter(|row| !row.is_current));
+    // A package with a new dissent must not keep its old verdict for lack of time.
+    outdated.sort_by_cached_key(|row| {
+        let actions = listings::remembered_actions(call, &row.listing);
+        let is_calm = actions.is_none_or(|actions| !actions.has_any(&disputed));
+        (is_calm, row.summary.as_ref().map(|summary| summary.judged))
+    });
+    for row in outdated {
+        let summary = match listings::judge(call, &trust, &row.listing) {
+            Ok(Some(package)) => Summary::new(&package),
+            Err(error @ (Error::Interrupted | Error::Member(_))) => return Err(error),
+            Ok(None) | Err(_) => Summary::unknown(),
+        };
+        let summary = Summary { state: state.clone(), ..summary };
+        if let Ok(json) = serde_json::to_vec(&summary) {
+            call.machine.cache().put(key(&row.listing).as_bytes(), &json);
+        }
+        (row.summary, row.is_current) = (Some(summary), true);
+        if begun.elapsed() > time {
+            break;
+        }
+    }
+    Ok(rows)
+}
+
+/// Like [`summarize`], for the current set under the group's own policy.
+pub fn for_group(call: &Call, store: &Arc<Store>, time: Duration) -> Result<Vec<Row>> {
+    let Some(group) = call.machine.group()? else { return Ok(Vec::new()) };
+    summarize(&call.onlooker(&group), store, group.packages(attest::now()), time)
+}
+
+/// Returns the pinned and installed programs about which builders disagree, after asking the group.
+pub fn contested_programs(call: &Call) -> Result<Vec<(Listing, Summary)>> {
+    let programs = listings::programs(call)?;
+    if programs.is_empty() || call.attesters()?.is_empty() {
+        return Ok(Vec::new());
+    }
+    let call = &call.unattended();
+    let store = call.machine.store()?;
+    call.ask_mirrors(&store)?;
+    if !has_excerpts(call, &store)?
+        && store.disputed_actions()?.is_empty()
+        && store.realisations()?.next().is_none()
+    {
+        return Ok(Vec::new());
+    }
+    let trust = call.judgement(&store, None)?;
+    let mut contested = Vec::new();
+    for listing in programs {
+        let package = listings::judge(call, &trust, &listing)?;
+        let summary = for_program(&store, &trust, &listing, package.as_ref())?;
+        contested.extend(summary.status.is_contested().then_some((listing, summary)));
+    }
+    Ok(contested)
+}
+
+/// Returns `true` if some of the group's statements are only requested when a verdict needs them.
+pub fn has_excerpts(call: &Call, store: &Store) -> Result<bool> {
+    Ok(call.light_feeds(store)?.is_some_and(|light| !light.feeds().is_empty()))
+}
+
+/// Summarizes a pinned or installed program. Without its package, only a dissent can be found.
+pub fn for_program(
+    store: &Store,
+    trust: &TrustState,
+    listing: &Listing,
+    package: Option<&JudgedPackage>,
+) -> Result<Summary> {
+    if let Some(package) = package {
+        return Ok(Summary::new(package));
+    }
+    let mut summary = Summary::unknown();
+    let Some(program) = listing.program() else { return Ok(summary) };
+    summary.version = program.version.as_ref().map(ToString::to_string);
+    let has_program = |side: &&Side| side.outputs.values().any(|output| output.nar == program.nar);
+    for action in store.disputed_actions()?.into_iter().chain(store.producers(&program.nar)?) {
+        let sides = trust.verdict(&action, &Name::unknown())?.reasoning.sides;
+        let (own, others): (Vec<_>, Vec<_>) = sides.iter().partition(has_program);
+        if !own.is_empty() && !others.is_empty() {
+            let votes = others.iter().flat_map(|side| &side.votes);
+            summary.dissenters = votes.map(|vote| vote.voter.clone()).collect();
+            summary.status = Status::Disputed;
+        }
+    }
+    Ok(summary)
+}
+
+fn state(store: &Store, trust: &TrustState) -> Result<String> {
+    let voters = trust.voters();
+    let mut feeds = Vec::new();
+    for (key, _) in voters.keys() {
+        feeds.push((key, store.head(key)?.last()));
+    }
+    let own = store.realisations()?.next().transpose()?.map(|built| built.action);
+    let stale = trust.policy().stale(voters);
+    let all = format!("{feeds:?} {own:?} {stale:?} {:?}", voters.ineligible());
+    Ok(blake3::hash(all.as_bytes()).to_string())
+}
