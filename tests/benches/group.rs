@@ -2,6 +2,8 @@
 //! Run it with `cargo bench --workspace --bench group -- STATEMENTS...`. It uses the `assize` on the
 //! `PATH`, and the large stores of `.ci/prove`.
 //!
+//! With `audit` as its first argument, it measures a user's audits instead, and needs only jq.
+//!
 //! Three keys sign the real builds of a few packages. Invented actions fill up their feeds.
 
 use std::{
@@ -104,10 +106,11 @@ fn main() {
         script.args([name, &server.to_string(), &link.to_string()]).arg(tests::cache());
         assert!(script.current_dir(&directory).status().unwrap().success());
     };
-    step("found");
+    let is_audit = std::env::args().any(|argument| argument == "audit");
+    step(if is_audit { "found-with-jq" } else { "found" });
     for statements in std::env::args().flat_map(|argument| argument.parse::<u64>()) {
         println!("{statements} statements:");
         (1..=3).for_each(|member| fill(directory.path(), member, statements / 3));
-        step("measure");
+        step(if is_audit { "audit" } else { "measure" });
     }
 }
