@@ -3,6 +3,10 @@
 pub mod secret;
 pub mod swarm;
 
+pub mod intoto {
+    pub use crate::intoto::parts::*;
+}
+
 pub mod spelling {
     pub use crate::spelling::*;
 }

@@ -5,17 +5,16 @@
 //! key, so only the attester can create it. The signature has its own context, so it can never pass
 //! as the signature of a feed entry.
 
-use serde_json::{Value, json};
+pub(crate) mod parts;
 
+use serde_json::Value;
+
+use self::parts::{seal, statement};
 use crate::{
     action::Action,
-    id::NarHash,
-    key::{Context, Signer, SignerError},
-    statement::{Body, Signed},
+    key::{Signer, SignerError},
+    statement::Signed,
 };
-
-/// The media type of the payload. It is part of the signed bytes.
-const PAYLOAD_TYPE: &str = "application/vnd.in-toto+json";
 
 /// A file in an output. Each file is listed as a separate in-toto subject, so that common tools can
 /// check it.
@@ -28,60 +27,6 @@ pub struct OutputFile {
     pub sha256: [u8; 32],
 }
 
-fn digest(nar: &NarHash) -> Value {
-    json!({ "blake3": nar.to_hex() })
-}
-
-/// Returns the in-toto statement, or null if `signed` is not an attestation. If `action` is `Some`,
-/// the statement lists the inputs of the action.
-fn statement(signed: &Signed, action: Option<&Action>, files: &[OutputFile]) -> Value {
-    let Body::Built(built) = &signed.statement().body else { return Value::Null };
-    let subject: Vec<_> = built
-        .outputs
-        .iter()
-        .map(|(name, output)| json!({ "name": name.as_str(), "digest": digest(&output.nar) }))
-        .chain(files.iter().map(|file| {
-            let sha256 = data_encoding::HEXLOWER.encode(&file.sha256);
-            json!({ "name": file.name, "digest": { "sha256": sha256 } })
-        }))
-        .collect();
-    let dependencies: Vec<_> = match action {
-        Some(Action::Build(build)) => build
-            .inputs
-            .iter()
-            .map(|(name, nar)| json!({ "name": name.as_str(), "digest": digest(nar) }))
-            .collect(),
-        Some(Action::Fetch(_)) | None => vec![],
-    };
-    let build_type = match action {
-        Some(Action::Build(build)) => build.recipe.abi.name(),
-        Some(Action::Fetch(_)) | None => "action",
-    };
-    json!({
-        "_type": "https://in-toto.io/Statement/v1",
-        "subject": subject,
-        "predicateType": "https://slsa.dev/provenance/v1",
-        "predicate": {
-            "buildDefinition": {
-                "buildType": format!("urn:assize:{build_type}"),
-                "externalParameters": { "action": built.action.to_string() },
-                "resolvedDependencies": dependencies,
-            },
-            "runDetails": {
-                "builder": {
-                    "id": format!("urn:assize:{}", signed.statement().attester),
-                    "version": {
-                        "engine": built.platform.engine.as_str(),
-                        "arch": built.platform.arch.as_str(),
-                        "os": built.platform.os.as_str(),
-                    },
-                },
-                "metadata": { "invocationId": signed.id().to_string() },
-            },
-        },
-    })
-}
-
 /// Returns the DSSE envelope of an attestation as JSON. `key` must be the key of the attester who
 /// signed the attestation.
 pub fn envelope(
@@ -90,19 +35,7 @@ pub fn envelope(
     files: &[OutputFile],
     key: &dyn Signer,
 ) -> Result<Value, SignerError> {
-    let payload = statement(signed, action, files).to_string();
-    // The signing context already includes the start of DSSE's framing: `DSSEv1`, the length of the
-    // type, and the type.
-    let framed = format!("{} {payload}", payload.len());
-    let signature = key.try_sign(Context::InToto, framed.as_bytes())?;
-    Ok(json!({
-        "payloadType": PAYLOAD_TYPE,
-        "payload": data_encoding::BASE64.encode(payload.as_bytes()),
-        "signatures": [{
-            "keyid": signed.statement().attester.to_string(),
-            "sig": data_encoding::BASE64.encode(signature.as_bytes()),
-        }],
-    }))
+    seal(&statement(signed, action, files), key)
 }
 
 #[cfg(test)]
@@ -111,14 +44,14 @@ mod tests {
 
     use data_encoding::BASE64;
 
-    use super::*;
+    use super::{parts::PAYLOAD_TYPE, *};
     use crate::{
         derivation::{Derivation, Input},
-        id::{ActionId, StatementId},
-        key::{AttesterKey, Signature, SigningKey, Verifier},
+        id::{ActionId, NarHash, StatementId},
+        key::{AttesterKey, Context, Signature, SigningKey, Verifier},
         name::Name,
         output::{Output, Outputs},
-        statement::{Attestation, Failure, FailureKind, Platform, Statement},
+        statement::{Attestation, Body, Failure, FailureKind, Platform, Statement},
     };
 
     #[test]

@@ -46,6 +46,10 @@ def values(path):
     elif path.suffix == ".ticket":
         text = data.decode().upper().removeprefix("PEER:")
         yield "ticket", base64.b32decode(text + "=" * (-len(text) % 8))[:-4]
+    elif path.suffix == ".sigstore":
+        bundle = json.loads(data)
+        yield "sigstore-bundle", encode(bundle)
+        yield "in-toto-statement", encode(json.loads(base64.b64decode(bundle["dsseEnvelope"]["payload"])))
     elif path.suffix == ".json":
         yield CASES[path.parent.name], encode(json.loads(data))
 

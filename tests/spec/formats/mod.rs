@@ -4,6 +4,7 @@
 //! With `ASSIZE_BLESS=1`, the test writes missing `.expect` files. Review these files before you
 //! commit them.
 
+mod envelope_vectors;
 mod mirror_vectors;
 mod swarm_vectors;
 
@@ -101,6 +102,7 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
         }
         "mirror" | "home" | "excerpt" => return Some(mirror_vectors::result(kind, &bytes)),
         "swarm" | "heads" | "pass" | "link" => return Some(swarm_vectors::result(kind, &bytes)),
+        "public" | "sigstore" => return Some(envelope_vectors::result(kind, &bytes)),
         "id" => parse::<NarHash>(&bytes),
         "key" => parse::<AttesterKey>(&bytes),
         "location" => parse::<Location>(&bytes),

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import builds
 import curve
+import envelopes
 import groups
 import mirrors
 import misreadings
@@ -77,6 +78,8 @@ READERS = {
     "id": lambda data: parse_id(data.decode(), "nar"),
     "key": lambda data: parse_key(data.decode()),
     "secret": lambda data: parse_key(data.decode(), "secret"),
+    "public": envelopes.public,
+    "sigstore": envelopes.bundle,
     "location": builds.location,
     "wrapper": builds.wrapper,
     "graph": builds.graph,
