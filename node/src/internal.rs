@@ -56,6 +56,8 @@ export! {
     rival_versions from crate::machine::group;
     subjects from crate::machine::inspect;
     summaries from crate::machine::votes;
+    shipped_files from crate::machine::inspect;
+    subjects from crate::machine::votes;
     tools from crate;
     unpacking from crate::machine::build;
     verifying from crate::machine::release;

@@ -2,7 +2,11 @@
 
 use std::process::ExitCode;
 
-use node::internal::{bills, bom};
+use node::internal::{
+    bills,
+    bom::internal::{cyclonedx, document::Document, spdx},
+    shipped_files,
+};
 use report::{
     Context,
     exit::{CliError, Code},
@@ -13,8 +17,9 @@ use crate::args::ProjectArgs;
 
 /// Print what a package contains and what has built it, as CycloneDX or SPDX
 ///
-/// Each component has its name, version, package URL, licence and applied fixes. The same inputs
-/// give the same document. Builds only what the package's evaluation reads.
+/// Each component has its name, version, supplier, package URL, licence and applied fixes. The
+/// programs in the output have their SHA-256, if the output is built or accepted. Builds only what
+/// the package's evaluation reads. With SOURCE_DATE_EPOCH, all machines give the same document.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize sbom jq", "assize sbom jq --format spdx"))]
 pub(crate) struct Sbom {
@@ -25,6 +30,11 @@ pub(crate) struct Sbom {
     /// Format of the document, which is always JSON
     #[arg(long, value_enum, default_value_t = Format::Cyclonedx)]
     format: Format,
+
+    /// Organisation that supplies the package and issues the document [default: its group, publisher
+    /// or authors]
+    #[arg(long, value_name = "NAME", value_parser = parse_supplier)]
+    supplier: Option<String>,
 
     #[command(flatten)]
     project: ProjectArgs,
@@ -53,21 +63,30 @@ impl Sbom {
         {
             return Err(unclear("no package is named".into()));
         }
-        let found = bills::find(&context.call(), &project, self.attribute.as_deref())?;
+        let call = context.call();
+        let found = bills::find(&call, &project, self.attribute.as_deref())?;
         let [subject] = &found[..] else {
             return Err(unclear(format!("there are {} packages", found.len())));
         };
+        let files = shipped_files::find(&call, subject)?;
+        if files.is_none() {
+            context.tell(&output::plain(&format!(
+                "note: the bill has no hash of `{}`, because its output is not here; build or install it first",
+                subject.name
+            )));
+        }
+        let content = Document {
+            bill: &subject.bill,
+            supplier: self.supplier.clone().or(subject.supplier.clone()),
+            author: self.supplier,
+            files: files.unwrap_or_default(),
+        };
+        let fixed =
+            std::env::var("SOURCE_DATE_EPOCH").ok().and_then(|text| text.parse::<u32>().ok());
+        let time = fixed.map_or_else(|| bills::first_made(&call, &content.urn()), u64::from);
         let document = match self.format {
-            Format::Cyclonedx => bom::internal::cyclonedx::document(&subject.bill),
-            Format::Spdx => {
-                let time = std::env::var("SOURCE_DATE_EPOCH")
-                    .ok()
-                    .and_then(|seconds| seconds.parse::<u32>().ok());
-                bom::internal::spdx::document(
-                    &subject.bill,
-                    &output::time(time.unwrap_or(0).into()),
-                )
-            }
+            Format::Cyclonedx => cyclonedx::document(&content, &output::time(time)),
+            Format::Spdx => spdx::document(&content, &output::time(time)),
         };
         match context.json {
             true => output::json("sbom", &document)?,
@@ -77,6 +96,11 @@ impl Sbom {
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+fn parse_supplier(text: &str) -> Result<String, &'static str> {
+    let is_name = text.contains(char::is_alphanumeric);
+    is_name.then(|| text.trim().into()).ok_or("a name needs a letter or a digit")
 }
 
 /// Leaves only ASCII in a line of JSON, so that a terminal and a file can get the same text.

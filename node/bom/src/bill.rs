@@ -61,19 +61,6 @@ impl Bill {
         }
         contents
     }
-
-    /// Returns a UUID of version 8, which depends only on the bill.
-    pub(crate) fn urn(&self) -> String {
-        let hash = blake3::hash(serde_json::json!(self).to_string().as_bytes()).to_hex();
-        format!(
-            "urn:uuid:{}-{}-8{}-8{}-{}",
-            &hash[..8],
-            &hash[8..12],
-            &hash[12..15],
-            &hash[15..18],
-            &hash[18..30]
-        )
-    }
 }
 
 impl Component {

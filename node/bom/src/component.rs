@@ -53,6 +53,14 @@ impl Component {
         }
     }
 
+    /// Identifies bundled code by the downloads that contain it, unless a registry knows it.
+    pub(crate) fn found_in(mut self, downloads: &[Self]) -> Self {
+        if self.purl.starts_with("pkg:generic/") {
+            self.downloads.extend(downloads.iter().flat_map(|download| download.downloads.clone()));
+        }
+        self
+    }
+
     /// Describes a download by its first location.
     pub(crate) fn from_fetch(fetch: &Fetch) -> Option<Self> {
         let location: Location = fetch.locations.first()?.parse().ok()?;

@@ -29,9 +29,7 @@ enum Follow {
 
 impl Bill {
     pub fn new(derivations: &Derivations, root: &Root) -> Self {
-        let contains = components(derivations, root.derivation, Follow::Materials);
-        let mut tools = components(derivations, root.derivation, Follow::Tools);
-        tools.retain(|purl, _| !contains.contains_key(purl));
+        let Parts { contains, tools } = Parts::new(derivations, root.derivation);
         let package = Declared {
             name: Some(root.name.to_string()),
             version: root.version.clone(),
@@ -42,10 +40,34 @@ impl Bill {
         Self {
             derivation: root.derivation.to_string(),
             package: Component::from_declaration(&package, &[]),
-            contains: contains.into_values().collect(),
-            tools: tools.into_values().collect(),
+            contains,
+            tools,
         }
     }
+}
+
+/// The components of a derivation, each sorted by package URL.
+pub(crate) struct Parts {
+    pub(crate) contains: Vec<Component>,
+    pub(crate) tools: Vec<Component>,
+}
+
+impl Parts {
+    pub(crate) fn new(derivations: &Derivations, root: DerivationId) -> Self {
+        let contains = components(derivations, root, Follow::Materials);
+        let mut tools = components(derivations, root, Follow::Tools);
+        tools.retain(|purl, _| !contains.contains_key(purl));
+        Self { contains: contains.into_values().collect(), tools: tools.into_values().collect() }
+    }
+}
+
+/// Returns `true` if a step of a build runs a program from an input.
+pub(crate) fn runs(build: &Build, input: &Name) -> bool {
+    let mount = input.input_mount();
+    build.recipe.steps.iter().any(|step| {
+        let inside = step.run.as_str().strip_prefix(&mount);
+        inside.is_some_and(|path| path.is_empty() || path.starts_with('/'))
+    })
 }
 
 /// Returns `true` if a build runs an input, and passes it to no program.
@@ -55,11 +77,7 @@ fn only_runs(build: &Build, input: &Name) -> bool {
         text.trim_end_matches(['/', '.']) == "/in"
             || text.split(&mount).skip(1).any(|rest| !rest.starts_with(char::is_alphanumeric))
     };
-    let is_run = build.recipe.steps.iter().any(|step| {
-        let inside = step.run.as_str().strip_prefix(&mount);
-        inside.is_some_and(|path| path.is_empty() || path.starts_with('/'))
-    });
-    is_run && !passed_texts(&build.recipe).into_iter().any(mentions_input)
+    runs(build, input) && !passed_texts(&build.recipe).into_iter().any(mentions_input)
 }
 
 /// Returns the texts through which a recipe can give a path to its programs.
@@ -138,11 +156,14 @@ fn own_components(derivations: &Derivations, id: DerivationId) -> Vec<Component>
     if described.len() > 1 && note.components.iter().all(|declared| declared.purl.is_none()) {
         components.append(&mut described);
     }
-    let mut pending =
-        Vec::from_iter(note.components.iter().map(|declared| (declared, &described[..])));
-    while let Some((declared, downloads)) = pending.pop() {
-        pending.extend(declared.bundled.iter().map(|bundled| (bundled, &[][..])));
-        components.push(Component::from_declaration(declared, downloads));
+    let mut bundled = Vec::new();
+    for declared in &note.components {
+        bundled.extend(&declared.bundled);
+        components.push(Component::from_declaration(declared, &described));
+    }
+    while let Some(declared) = bundled.pop() {
+        bundled.extend(&declared.bundled);
+        components.push(Component::from_declaration(declared, &[]).found_in(&described));
     }
     components
 }

@@ -8,6 +8,14 @@ pub mod cyclonedx {
     pub use crate::cyclonedx::*;
 }
 
+pub mod dependencies {
+    pub use crate::dependencies::*;
+}
+
+pub mod document {
+    pub use crate::document::*;
+}
+
 pub mod osv {
     pub use crate::osv::*;
 }

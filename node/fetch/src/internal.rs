@@ -24,6 +24,10 @@ pub mod project {
     pub use crate::project::*;
 }
 
+pub mod public_url {
+    pub use crate::public_url::*;
+}
+
 pub mod release {
     pub use crate::release::*;
 }

@@ -54,6 +54,7 @@ mod partial;
 mod probe;
 mod project;
 mod proxy;
+mod public_url;
 mod pypi;
 mod release;
 mod service;

@@ -9,3 +9,4 @@ pub(crate) mod namesakes;
 pub(crate) mod outdated;
 mod recipe_text;
 pub(crate) mod subjects;
+pub(crate) mod shipped_files;

@@ -1,10 +1,14 @@
+import hashlib
 import json
 import re
+import time
 import tomllib
+from datetime import datetime
 from urllib.parse import unquote
 
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
+from ntia_conformance_checker import SbomChecker
 from project import ROOT, Project
 from spdx_tools.spdx.parser.parse_anything import parse_file
 from spdx_tools.spdx.validation.document_validator import validate_full_spdx_document
@@ -14,6 +18,7 @@ MIXED = r"""{ app: assize.run({ name: 'app', tool: fetch({ npm: 'run@1.0.0' }), 
   d: fetch({ url: 'https://example.org/d.tar?token=s3cret' }), e: assize.asTool(fetch({ crate: 'marked@1.0.0' })),
   f: program('f', [
     { name: 'é "\u001b[2J\u009b', license: 'see <LICENSE>', patches: { 'a b.patch': [] }, gaps: ['\u001b]0;x'] },
+    { name: 'odd', patches: { '1:100%-#?.patch': [] } },
     { purl: 'pkg:cargo/old@1.0.0', license: 'MIT/Apache-2.0' }, { name: 'plus', license: 'GPL-2.0+ AND MPL-1.1+' },
   ]),
 } }) }"""
@@ -29,7 +34,10 @@ class Documents(Project):
         text = self.run_(f"assize sbom {name} --format spdx >../a.spdx.json; assize sbom {name} | tee ../a.cdx.json")
         self.assertIsNone(JsonStrictValidator(SchemaVersion.V1_6).validate_str(text))
         self.assertEqual(validate_full_spdx_document(parse_file(str(self.top / "a.spdx.json"))), [])
+        self.assertTrue(SbomChecker(str(self.top / "a.spdx.json")).compliant)
         document = json.loads(text)
+        for component in [document["metadata"]["component"], *document["components"]]:
+            self.assertTrue(component["version"] and component["supplier"]["name"], component)
         for file in ["a.cdx.json", "a.spdx.json"]:
             found = json.loads(self.run_(f"SYFT_CHECK_FOR_APP_UPDATE=false syft convert ../{file} -o syft-json"))
             listed = {unquote(component["purl"]) for component in document["components"]}
@@ -41,6 +49,44 @@ class Documents(Project):
         self.assertEqual(names(jq["components"]), ["decNumber", "jq", "llvm-runtimes", "oniguruma", "wasi-libc"])
         self.assertEqual(names(jq["formulation"][0]["components"]), ["clang"])
         self.assertEqual(self.data("--home ../other sbom --builtin jq"), jq)
+
+    def test_components_have_suppliers_versions_and_addresses(self):
+        jq = self.validate("--builtin jq --offline")
+        self.assertIn("no hash of `jq`", self.run_("assize sbom --builtin jq 2>&1"))
+        self.assertEqual(jq["metadata"]["component"]["supplier"]["name"], "Assize")
+        found = {component["name"]: component for component in jq["components"]}
+        suppliers = {name: found[name]["supplier"]["name"] for name in ["jq", "decNumber", "wasi-libc"]}
+        self.assertEqual(suppliers, {"jq": "jqlang", "decNumber": "PyPI", "wasi-libc": "npm"})
+        self.assertRegex(found["wasi-libc"]["version"], "^as in sha512:[0-9a-f]{16}$")
+        [download] = found["wasi-libc"]["externalReferences"]
+        self.assertRegex(download["url"], r"^https://.*/@yowasp/clang/-/clang-22.*\.tgz$")
+        self.assertRegex(download["comment"], "^npm:@yowasp/clang@22")
+
+    def test_bill_has_the_hash_of_the_built_and_of_the_installed_program(self):
+        self.define("{ app: program('app', []) }")
+        self.assertNotIn("hashes", self.validate("app")["metadata"]["component"])
+        self.run_("assize build app -o ../result; assize install -y -f . app; assize publish app")
+        self.run_("assize release app -o ../app.assize")
+        expected = hashlib.sha256((self.top / "result/it.wasm").read_bytes()).hexdigest()
+        for name in ["-f . app", "../app.assize", "app"]:
+            if name == "app":
+                self.run_("rm build.jsonnet")
+            package = self.validate(name)["metadata"]["component"]
+            self.assertEqual(package["hashes"], [{"alg": "SHA-256", "content": expected}])
+            self.assertEqual(names(package["components"]), ["it.wasm"])
+            described = json.loads((self.top / "a.spdx.json").read_text())["packages"][0]
+            self.assertEqual(described["checksums"], [{"algorithm": "SHA256", "checksumValue": expected}])
+
+    def test_time_is_real_and_repeatable_and_the_supplier_can_be_named(self):
+        self.define("{ app: program('app', []) }")
+        first = self.data("sbom app")["metadata"]["timestamp"]
+        self.assertAlmostEqual(datetime.fromisoformat(first).timestamp(), time.time(), delta=600)
+        time.sleep(1.1)
+        self.assertEqual(self.data("sbom app")["metadata"]["timestamp"], first)
+        self.env["SOURCE_DATE_EPOCH"] = "86400"
+        metadata = self.validate("app --supplier 'Tea (UK) Ltd'")["metadata"]
+        self.assertEqual(metadata["timestamp"], "1970-01-02T00:00:00Z")
+        self.assertEqual([metadata["supplier"], *metadata["authors"]], [{"name": "Tea (UK) Ltd"}] * 2)
 
     def test_debians_fixes_and_own_ones_are_listed(self):
         self.write("cve-2099-0001.patch", "")
@@ -62,6 +108,10 @@ class Documents(Project):
         expected = {"pkg:npm/%40s/a@1.0.0", "pkg:pypi/python-b@2.0", "pkg:cargo/c@1.0.0%2Bx"}
         self.assertLessEqual(expected, {component["purl"] for component in app["components"]})
         self.assertEqual(names(app["formulation"][0]["components"]), ["marked", "run"])
+        self.assertIn('"url": "1%3A100%25-%23%3F.patch"', json.dumps(app))
+        for component in app["components"]:
+            for download in component.get("externalReferences", []):
+                self.assertRegex(download["url"], "^https://")
         self.assertNotRegex(self.run_("assize sbom; assize sbom --format spdx; assize info app"), "s3cret|[\x1b\x9b]")
 
     def test_declarations_lose_no_component(self):

@@ -1,13 +1,15 @@
 //! Finds the bill of materials of a package, a release or an installed program.
 
-use bom::internal::bill::{Bill, Contents};
-use eval::{Evaluation, Mode};
+use std::sync::Arc;
 
+use bom::internal::bill::{Bill, Contents};
+use eval::{Evaluation, Mode, Root};
+use protocol::id::NarHash;
 use run::profile::Installed;
 
 use crate::{
     machine::{
-        Call, Project, Result, Supply,
+        Call, Found, Project, Result, Supply,
         error::extra::ExtraError,
         install::{pinning, saved_bills},
         label,
@@ -27,6 +29,16 @@ pub struct Subject {
     pub name: String,
     pub bill: Bill,
     pub installed: Option<Installed>,
+    /// The group or the publisher from which the package comes.
+    pub supplier: Option<String>,
+    pub(super) shipment: Shipment,
+}
+
+/// The way to the output of a bill's package.
+pub(super) enum Shipment {
+    Program { nar: NarHash, path: String },
+    Release { root: Root, found: Box<Found> },
+    Package { root: Root, evaluation: Arc<Evaluation> },
 }
 
 /// Returns the packages with a name, or else all of the project. An installed program comes before
@@ -59,17 +71,40 @@ pub(crate) fn packages(call: &Call, project: &Project, name: Option<&str>) -> Re
         let is_shadowed = matches!(package, PackageName::Release(_))
             && call.unattended().defines(project, name)?;
         if !is_shadowed && let Some(OpenedRelease { call, found }) = open_release(call, &package)? {
-            let bill = saved_bills::from_evaluation(
-                &call.evaluate_release(&found, Mode::Build)?,
-                Some(&found),
-            );
-            return Ok(vec![Subject { name: found.name(), bill, installed: None }]);
+            let evaluation = call.evaluate_release(&found, Mode::Build)?;
+            return Ok(vec![Subject {
+                name: found.name(),
+                bill: saved_bills::from_evaluation(&evaluation, Some(&found)),
+                installed: None,
+                supplier: publisher(found.publisher.as_str()),
+                shipment: Shipment::Release {
+                    root: evaluation.roots[0].clone(),
+                    found: found.into(),
+                },
+            }]);
         }
     }
-    let (_, Evaluation { roots, derivations, .. }) = call.evaluate(project, name, Mode::Build)?;
-    let subject =
-        |root| Subject { name: label(root), bill: Bill::new(&derivations, root), installed: None };
-    Ok(roots.iter().map(subject).collect())
+    let (directory, evaluation) = call.evaluate(project, name, Mode::Build)?;
+    let evaluation: Arc<Evaluation> = evaluation.into();
+    let supplier = call.machine.is_set(&directory).then(|| set_supplier(call)).transpose()?;
+    let subject = |root| Subject {
+        name: label(root),
+        bill: Bill::new(&evaluation.derivations, root),
+        installed: None,
+        supplier: supplier.clone(),
+        shipment: Shipment::Package { root: root.clone(), evaluation: evaluation.clone() },
+    };
+    Ok(evaluation.roots.iter().map(subject).collect())
+}
+
+/// The name `self` would mean nothing to the reader of a bill.
+fn publisher(name: &str) -> Option<String> {
+    (name != trust::roster::SELF).then(|| name.into())
+}
+
+/// The set of a group replaces the built-in one.
+fn set_supplier(call: &Call) -> Result<String> {
+    Ok(call.machine.group()?.map_or("Assize".into(), |group| group.terms().name.to_string()))
 }
 
 pub(crate) fn installed(call: &Call, name: &str, program: Installed) -> Result<Subject> {
@@ -84,7 +119,26 @@ pub(crate) fn installed(call: &Call, name: &str, program: Installed) -> Result<S
     let bill = saved_bills::saved(&call.machine, &program)?
         .or_else(unchanged)
         .ok_or_else(|| ExtraError::NoBill(name.into()))?;
-    Ok(Subject { name: name.into(), bill, installed: Some(program) })
+    let supplier = match PackageName::from_installed(&program) {
+        Ok(PackageName::Attribute(_)) if program.from.file.is_none() => Some(set_supplier(call)?),
+        Ok(PackageName::Release(reference)) => publisher(&reference.publisher.to_string()),
+        _ => None,
+    };
+    let shipment = Shipment::Program { nar: program.nar, path: program.path.clone() };
+    Ok(Subject { name: name.into(), bill, installed: Some(program), supplier, shipment })
+}
+
+/// Returns the time at which this machine first made the document `urn`, so that repeating a command
+/// changes nothing.
+pub fn first_made(call: &Call, urn: &str) -> u64 {
+    let cache = call.machine.cache();
+    let key = format!("time of {urn}");
+    let known = cache.get(key.as_bytes()).and_then(|bytes| bytes.try_into().ok());
+    known.map(u64::from_le_bytes).unwrap_or_else(|| {
+        let now = attest::now();
+        cache.put(key.as_bytes(), &now.to_le_bytes());
+        now
+    })
 }
 
 /// Returns the contents of a package or of its installed program. Builds nothing.
