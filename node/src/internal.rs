@@ -44,6 +44,7 @@ export! {
     cargo_init from crate::machine::project;
     catalogue from crate::machine::inspect;
     compiler_recipes from crate::machine::build;
+    exports from crate::machine::votes;
     failed_inputs from crate::machine::inspect;
     listings from crate::machine::votes;
     logins from crate::machine::group;
@@ -57,7 +58,6 @@ export! {
     subjects from crate::machine::inspect;
     summaries from crate::machine::votes;
     shipped_files from crate::machine::inspect;
-    subjects from crate::machine::votes;
     tools from crate;
     unpacking from crate::machine::build;
     verifying from crate::machine::release;

@@ -17,6 +17,19 @@ local tools = assize.tools(assize.source('files.wasm'), assize.source('unpack.wa
 }
 ";
 
+/// Prints the statement, or fails if the signature is invalid.
+const CHECK_SIGNATURE: &str = r#"
+import base64, json, sys
+from securesystemslib.dsse import Envelope
+from securesystemslib.signer import SSlibKey
+
+text, file = sys.argv[1:]
+key = base64.b32decode(text.removeprefix("key:").upper())[:32]  # The rest is a checksum.
+envelope = Envelope.from_dict(json.load(open(file)))
+envelope.verify([SSlibKey(text, "ed25519", "ed25519", {"public": key.hex()})], threshold=1)
+print(envelope.payload.decode())
+"#;
+
 /// Checks the fields that SLSA requires in provenance v1. The in-toto-attestation models do not
 /// enforce them, because all protocol buffer fields are optional. However, the models reject
 /// unknown fields.
@@ -50,13 +63,10 @@ fn script(text: &str) -> Command {
     command
 }
 
-/// Verifies an envelope using the script from the manual.
 fn verify(key: &str, envelope: &Value) -> CommandOutput {
-    let manual = fs::read_to_string(repository().join("docs/guides/trust.md")).expect("the manual");
-    let text = manual.split("```python\n").nth(1).and_then(|rest| rest.split("```").next());
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
     fs::write(file.path(), envelope.to_string()).expect("a temporary file");
-    let mut command = script(text.expect("the script of the manual"));
+    let mut command = script(CHECK_SIGNATURE);
     command.arg(key).arg(file.path());
     run_command(command)
 }

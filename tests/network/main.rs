@@ -4,6 +4,7 @@ mod attacks;
 mod audit;
 mod dashboard;
 mod demo;
+mod exports;
 mod fetch;
 mod groups;
 mod js;

@@ -1,6 +1,7 @@
 //! Turns errors into messages with causes, a hint and an exit code.
 
 mod execution;
+mod exports;
 mod extra;
 mod group;
 mod machine;

@@ -10,13 +10,13 @@ use std::{
 };
 
 use node::{
-    attest::{self, AttestError},
+    attest::{self, AttestError, internal::public_key},
     key::{self, Doubt, KeyFile},
     machine::Reach,
     shell::quote_path,
 };
 use protocol::{
-    key::{Context as Signed, Signer as _},
+    key::{AttesterKey, Context as Signed, Signer as _},
     statement::{Body, succession},
 };
 use report::{
@@ -40,8 +40,15 @@ use crate::passphrase::passphrase;
 #[command(after_help = examples!("assize key show", "assize key show --json"))]
 pub(crate) enum KeyCommand {
     /// Print the public key, which others need in order to trust your builds
-    #[command(after_help = examples!("assize key show", "assize key show --json"))]
-    Show,
+    #[command(after_help = examples!("assize key show", "assize key show --json", "assize key show --pem"))]
+    Show {
+        /// Builder: a name from `assize trust list`, `self`, or a key [default: self]
+        #[arg(value_name = "NAME|key:…")]
+        builder: Option<String>,
+        /// Print the key as PEM, for cosign, slsa-verifier and OpenSSL
+        #[arg(long)]
+        pem: bool,
+    },
     /// Encrypt the secret key with a passphrase
     ///
     /// Signing will then prompt for the passphrase, unless ssh-agent holds the key or
@@ -105,7 +112,7 @@ pub(crate) enum KeyCommand {
 impl KeyCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         match self {
-            Self::Show => show(context)?,
+            Self::Show { builder, pem } => show_key(context, builder.as_deref(), pem)?,
             Self::Backup { dir } => backup(context, &dir)?,
             Self::Restore { dir } => restore(context, &dir)?,
             Self::Encrypt => encrypt(context, true)?,
@@ -118,12 +125,43 @@ impl KeyCommand {
 }
 
 fn show(context: &Context) -> Result<(), CliError> {
-    let attester = context.machine.key()?.attester();
-    if context.json {
-        let file = context.machine.keys().path();
-        return Ok(output::json("key", &serde_json::json!({ "key": attester, "file": file }))?);
+    show_key(context, None, false)
+}
+
+fn show_key(context: &Context, builder: Option<&str>, as_pem: bool) -> Result<(), CliError> {
+    let key = match builder {
+        Some(builder) => current_key(context, builder)?,
+        None => context.machine.key()?.attester(),
+    };
+    if !context.json {
+        let text = if as_pem { public_key::pem(&key) } else { key.to_string() };
+        return Ok(text.lines().try_for_each(output::say)?);
     }
-    Ok(output::say(&attester.to_string())?)
+    let mut data = serde_json::json!({ "key": key });
+    if context.machine.keys().attester()? == Some(key) {
+        data["file"] = serde_json::json!(context.machine.keys().path());
+    }
+    if as_pem {
+        data["pem"] = (public_key::pem(&key) + "\n").into();
+    }
+    Ok(output::json("key", &data)?)
+}
+
+/// A name stands for the last successor of the key in the roster. A key stands for itself.
+fn current_key(context: &Context, builder: &str) -> Result<AttesterKey, CliError> {
+    let call = context.call();
+    let listed = call.find_attester(builder)?;
+    let roster = call.attesters()?;
+    let Some(name) = roster.name_of(&listed).filter(|name| name.as_str() == builder) else {
+        return Ok(listed);
+    };
+    let trust = call.judgement(&context.machine.store()?, None)?;
+    let current = trust.voters().keys_of(name).pop();
+    if current.is_none() {
+        context
+            .tell(&format!("warning: the votes of {name} do not count; see `assize trust list`"));
+    }
+    Ok(current.unwrap_or(listed))
 }
 
 /// Returns the existing key. Does not create one.

@@ -1,6 +1,7 @@
 //! Reads from mirrors. A mirror that fails is reported, and the next one is asked.
 
 mod archives;
+pub(crate) mod envelopes;
 mod excerpts;
 mod feeds;
 mod requests;

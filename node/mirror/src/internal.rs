@@ -4,6 +4,10 @@ mod invitation;
 
 pub use self::invitation::{Invitation, InvitationError};
 
+pub mod envelopes {
+    pub use crate::{client::envelopes::*, envelopes::*};
+}
+
 pub mod hosting {
     pub use crate::hosting::*;
 }

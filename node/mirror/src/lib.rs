@@ -10,6 +10,7 @@
 mod client;
 mod destination;
 pub mod diskless;
+mod envelopes;
 mod excerpt;
 mod feed_file;
 mod hosting;
@@ -62,6 +63,10 @@ fn index_path(key: &AttesterKey) -> String {
 
 fn archive_path(nar: &NarHash) -> String {
     format!("archives/{}", bare(nar))
+}
+
+fn envelope_path(vote: &protocol::statement::Signed) -> String {
+    format!("provenance/{}.sigstore.json", bare(&vote.id()))
 }
 
 fn document_path(number: u64) -> String {

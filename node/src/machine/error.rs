@@ -1,5 +1,6 @@
 //! The errors of a machine. Exit codes and hints are left to the front end.
 
+pub(crate) mod exports;
 pub(crate) mod extra;
 
 use std::{io, path::PathBuf};

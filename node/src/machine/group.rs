@@ -7,6 +7,7 @@ mod disk_space;
 mod drafted_sets;
 pub(crate) mod drafting;
 pub(crate) mod duties;
+mod envelopes;
 pub(crate) mod joining;
 mod light_feeds;
 pub(crate) mod links;

@@ -1,6 +1,7 @@
 //! Collects, judges and signs votes.
 
 mod dissent;
+pub(crate) mod exports;
 pub(crate) mod judging;
 pub(crate) mod listings;
 pub(crate) mod packages;

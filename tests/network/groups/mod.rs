@@ -22,12 +22,12 @@ macro_rules! on_each_host {
 mod audits;
 mod authors;
 mod builders;
-mod club;
+pub(crate) mod club;
 mod documents;
 mod evaluation;
 mod long_feeds;
 mod nodes;
-mod servers;
+pub(crate) mod servers;
 mod threats;
 mod tools;
 mod upkeep;

@@ -1,22 +1,40 @@
-//! `assize attest export`: writes feeds to a file.
+//! `assize attest export`: writes feeds, or the evidence about one output, to a file.
 
 use std::path::PathBuf;
 
-use protocol::statement::Body;
+use node::{
+    attest::internal::envelope::Envelope,
+    internal::exports::{Export as Evidence, Summary},
+    machine::Error,
+};
 use report::{
     Context,
     exit::{CliError, Code},
     file, output,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use store::GetError;
 use trust::roster::SELF;
 
 use crate::{args::ProjectArgs, evidence_file::export_feeds};
 
-/// Write feeds to a file, along with any revocations and proofs of equivocation
+/// Write feeds to a file, or the evidence about one package for other people and their tools
+///
+/// Feeds come with any revocations and proofs of equivocation. A TARGET is a package, a command, a
+/// file from an output, or an action (`act:…`).
+///
+/// You sign `--provenance` and `--summary` yourself, so their reader trusts you. Both need a verdict
+/// that accepts every step. Otherwise, the exit code is 10 if votes are missing, and 11 if builders
+/// disagree.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize attest export -o builds.evidence", "assize attest export --in-toto lua -o lua.intoto.json"))]
+#[command(
+    after_help = examples!(
+        "assize attest export -o builds.evidence",
+        "assize attest export --in-toto lua -o lua.intoto.json",
+        "assize attest export --summary lua --sigstore -o lua.sigstore.json"
+    ),
+    group = clap::ArgGroup::new("envelope").args(["in_toto", "provenance", "summary"]).conflicts_with_all(["from", "package"]),
+)]
 pub(crate) struct Export {
     /// Builders: names from `assize trust list`, `self`, or keys [default: self]
     #[arg(value_name = "NAME|key:…")]
@@ -24,36 +42,65 @@ pub(crate) struct Export {
     /// First entry to export
     #[arg(long, default_value_t = 0, value_name = "SEQ")]
     from: u64,
-    /// Instead of feeds, write this machine's attestation of one action, as an in-toto statement
-    /// with SLSA provenance in a DSSE envelope
-    #[arg(long, value_name = "ATTR|act:…", conflicts_with_all = ["attesters", "from"])]
-    in_toto: Option<String>,
-    /// Instead of feeds, write the statements of all builders about one package, and the evidence
-    /// against their keys
-    #[arg(long, value_name = "ATTR|act:…", conflicts_with_all = ["attesters", "from", "in_toto"])]
+    /// Instead of feeds, write the statements of all builders about every step of a package, and the
+    /// evidence against their keys
+    #[arg(long, value_name = "TARGET", conflicts_with_all = ["attesters", "from"])]
     package: Option<String>,
+    /// Instead of feeds, write each builder's own SLSA provenance, as a line with a DSSE envelope.
+    /// Those of other builders come from the group's mirrors
+    #[arg(long, value_name = "TARGET")]
+    in_toto: Option<String>,
+    /// Instead of feeds, sign SLSA provenance with the sources, compilers and builders of all steps
+    #[arg(long, value_name = "TARGET", conflicts_with = "attesters")]
+    provenance: Option<String>,
+    /// Instead of feeds, sign the verdict as a SLSA verification summary
+    #[arg(long, value_name = "TARGET", conflicts_with = "attesters")]
+    summary: Option<String>,
+    /// Write each envelope as a Sigstore bundle
+    #[arg(long, requires = "envelope", conflicts_with_all = ["from", "package"])]
+    sigstore: bool,
     #[command(flatten)]
     project: ProjectArgs,
     /// File to write, or `-` for stdout
     #[arg(short, long, value_name = "FILE")]
     output: PathBuf,
+    /// Run without network access
+    #[arg(long)]
+    offline: bool,
 }
 
 impl Export {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        match (&self.in_toto, &self.package) {
-            (Some(target), _) => self.write_in_toto(context, target),
-            (None, Some(target)) => self.write_package(context, target),
-            (None, None) => self.write_feeds(context),
+        let targets = [&self.package, &self.in_toto, &self.provenance, &self.summary];
+        let Some(target) = targets.into_iter().flatten().next() else {
+            return self.write_feeds(context);
+        };
+        let store = context.machine.store()?;
+        let call = context.call();
+        let evidence = Evidence::find(&call, &store, &self.project.get(), target)?;
+        if self.package.is_some() {
+            self.write_package(context, &evidence, target)
+        } else if self.in_toto.is_some() {
+            self.write_in_toto(context, &evidence)
+        } else if self.provenance.is_some() {
+            self.write_envelopes(context, &[evidence.provenance()?], Envelope::with_fingerprint)
+        } else {
+            self.write_summary(context, evidence.summary(output::time(node::attest::now()))?)
         }
     }
 
+    fn builders(&self) -> Vec<&str> {
+        let named = Vec::from_iter(self.attesters.iter().map(String::as_str));
+        if named.is_empty() { vec![SELF] } else { named }
+    }
+
     fn write_feeds(&self, context: &Context) -> Result<(), CliError> {
-        let own = [SELF.to_owned()];
-        let attesters = if self.attesters.is_empty() { &own[..] } else { &self.attesters };
         let call = context.call();
-        let keys =
-            attesters.iter().map(|text| call.find_attester(text)).collect::<Result<Vec<_>, _>>()?;
+        let keys = self
+            .builders()
+            .iter()
+            .map(|text| call.find_attester(text))
+            .collect::<Result<Vec<_>, _>>()?;
         let store = context.machine.store()?;
         if !self.attesters.is_empty() {
             call.require_whole_feeds(&store)?;
@@ -62,14 +109,15 @@ impl Export {
         self.report(context, count)
     }
 
-    fn write_package(&self, context: &Context, target: &str) -> Result<(), CliError> {
-        let store = context.machine.store()?;
-        let call = context.call();
-        let action = call.find_action(&store, &self.project.get(), target)?;
-        call.require_whole_feeds(&store)?;
-        let items = node::evidence::collect(&store, [action], [])?;
+    fn write_package(
+        &self,
+        context: &Context,
+        evidence: &Evidence<'_>,
+        target: &str,
+    ) -> Result<(), CliError> {
+        let items = evidence.statements()?;
         if items.is_empty() {
-            let what = format!("there are no statements about {action}");
+            let what = format!("there are no statements about `{}`", output::plain(target));
             return Err(CliError::new(Code::NotFound, what)
                 .hint("run `assize build --share` to share the package and sign the build"));
         }
@@ -87,30 +135,50 @@ impl Export {
         Ok(())
     }
 
-    fn write_in_toto(&self, context: &Context, target: &str) -> Result<(), CliError> {
-        let key = context.machine.unlocked_key()?;
-        let store = context.machine.store()?;
-        let action = context.call().find_action(&store, &self.project.get(), target)?;
-        let own = key.attester();
-        let claims = store.claims(&action)?;
-        let found = claims.iter().rev().find_map(|signed| match &signed.statement().body {
-            Body::Built(built) if signed.statement().attester == own => Some((signed, built)),
-            _ => None,
-        });
-        let Some((attestation, built)) = found else {
-            let what = format!("this machine has not signed {action}");
-            return Err(CliError::new(Code::NotFound, what)
-                .hint("run `assize build --share` to share the package and sign the build"));
-        };
-        let files =
-            node::intoto::output_files(&store, &built.outputs).map_err(|error| match error {
-                GetError::Missing { .. } => {
-                    CliError::from(error).hint("run `assize build` to build it again")
+    fn write_in_toto(&self, context: &Context, evidence: &Evidence<'_>) -> Result<(), CliError> {
+        let find = |builder| {
+            evidence.builder_envelope(builder).map_err(|error| match error {
+                Error::Get(missing @ GetError::Missing { .. }) => {
+                    CliError::from(missing).hint("run `assize build` to build it again")
                 }
-                _ => error.into(),
-            })?;
-        let known = store.action(&action)?;
-        let envelope = protocol::intoto::envelope(attestation, known.as_ref(), &files, &key)?;
-        file::write(&self.output, |file| Ok(writeln!(file, "{envelope}")?))
+                other => other.into(),
+            })
+        };
+        let envelopes = self.builders().into_iter().map(find).collect::<Result<Vec<_>, _>>()?;
+        self.write_envelopes(context, &envelopes, Envelope::with_key_text)
+    }
+
+    fn write_summary(&self, context: &Context, summary: Summary) -> Result<(), CliError> {
+        let Summary { envelope, package_url, builders, dissenters } = summary;
+        self.write_envelopes(context, &[envelope], Envelope::with_fingerprint)?;
+        let count = output::count(builders.len(), "builder");
+        let names = if builders.is_empty() { "none".into() } else { output::list(&builders) };
+        context.tell(&format!("{package_url} is accepted, and {count} ran all steps: {names}"));
+        if !dissenters.is_empty() {
+            let names = output::list(&dissenters);
+            context.tell(&format!("warning: the summary also says that {names} got other outputs"));
+        }
+        Ok(())
+    }
+
+    /// Writes one line for each envelope. `plain` gives the form without `--sigstore`.
+    fn write_envelopes(
+        &self,
+        context: &Context,
+        envelopes: &[Envelope],
+        plain: fn(&Envelope) -> Value,
+    ) -> Result<(), CliError> {
+        let form = if self.sigstore { Envelope::bundle } else { plain };
+        file::write(&self.output, |file| {
+            Ok(envelopes.iter().try_for_each(|envelope| writeln!(file, "{}", form(envelope)))?)
+        })?;
+        for key in envelopes.iter().map(Envelope::signer) {
+            context.tell(&format!("a reader needs the key from `assize key show --pem {key}`"));
+        }
+        if context.json && !file::is_standard(&self.output) {
+            let signers = Vec::from_iter(envelopes.iter().map(Envelope::signer));
+            output::json("export", &json!({ "items": envelopes.len(), "signers": signers }))?;
+        }
+        Ok(())
     }
 }

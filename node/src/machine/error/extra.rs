@@ -53,6 +53,8 @@ pub enum ExtraError {
     #[error("the project's pinned tools are unknown until you run `assize use`")]
     InactiveTools,
     #[error(transparent)]
+    Export(super::exports::ExportError),
+    #[error(transparent)]
     Advisories(#[from] bom::internal::osv::DataError),
 }
 

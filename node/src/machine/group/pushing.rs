@@ -1,4 +1,4 @@
-//! Writes this machine's mirror: archives, the group's documents, feeds and heads.
+//! Writes this machine's mirror: archives, the group's documents, feeds, heads and envelopes.
 
 use std::{
     collections::BTreeSet,
@@ -8,6 +8,7 @@ use std::{
 
 use attest::{
     internal::{audience::Audience, ties::Ties},
+    judgement::TrustState,
     key::KeyFile,
     summary::Summary,
 };
@@ -17,7 +18,8 @@ use store::Store;
 use trust::{group::Document, roster::SELF};
 
 use crate::machine::{
-    Call, Machine, MemberError, Reach, Result, error::extra::ExtraError, purpose::Feeds,
+    Call, Machine, MemberError, Reach, Result, error::extra::ExtraError,
+    group::envelopes::EnvelopePush, purpose::Feeds,
 };
 
 /// Maximum size of another member's feed at a builder's home. A forge refuses a whole commit for one
@@ -113,12 +115,13 @@ impl Call {
         let default = (!self.machine.config()?.network.peers_only).then_some(Archives::Outputs);
         let archives = archives.or(default).ok_or(MemberError::PeersOnly)?;
         let store = self.machine.store()?;
-        let to = self.machine.destination(&store, place)?;
+        let to = Arc::new(self.machine.destination(&store, place)?);
         let group = self.latest_group()?;
         let own = self.machine.keys().attesters()?;
         let builder = builder.map(|key| self.machine.unlock(key)).transpose()?;
         let members = group.iter().flat_map(|group| group.members().iter());
         let mut keys = BTreeSet::from_iter(members.map(|(_, member)| member.key));
+        let mut signer = builder.clone();
         if let Some(key) = builder.as_ref().map(KeyFile::attester) {
             let is_admin = group.as_ref().is_some_and(|group| group.terms().admins.contains(&key));
             if is_admin || own.contains(&key) {
@@ -126,7 +129,7 @@ impl Call {
             }
             keys.remove(&key);
         } else {
-            keys.extend(self.sign_own(&store, &to)?);
+            keys.extend(self.sign_own(&store, &to, &mut signer)?);
         }
         let trust = self.judgement(&store, Some("local-only".into()))?;
         // A voter may have signed with earlier keys.
@@ -134,16 +137,7 @@ impl Call {
         keys.extend(
             trust.voters().keys().filter(|(_, name)| voters.contains(name)).map(|(key, _)| key),
         );
-        let releases =
-            self.machine.releases(&trust, &Name::new(SELF).expect("the name is valid"), None)?;
-        let releases = releases
-            .newest()
-            .filter(|published| builder.is_none() && published.release.package.is_some());
-        let releases = releases
-            .map(|published| {
-                (published.signed.statement().attester, published.release.name.clone())
-            })
-            .collect();
+        let releases = if builder.is_none() { self.own_releases(&trust)? } else { Vec::new() };
         let nars = self.archives(&store, archives, group.as_ref())?;
         let bytes_max = if builder.is_some() { COPIED_BYTES_MAX } else { usize::MAX };
         let membership = self.machine.group_file().read()?;
@@ -155,7 +149,13 @@ impl Call {
         {
             return Err(ExtraError::PushMayLeak.into());
         }
+        let member = signer.as_ref().and_then(|key| match builder {
+            Some(_) => trust.voters().name_of(&key.attester()).cloned(),
+            None => group.as_ref()?.member(&own).cloned(),
+        });
+        let handles = (to.clone(), store.clone());
         let write = move || -> Result<Pushed, PushError> {
+            let (to, store) = handles;
             let archives =
                 mirror::internal::push_archives(&to, &store, &Vec::from_iter(nars), splits)?;
             hosting::protect_from_git(&to)?;
@@ -165,7 +165,23 @@ impl Call {
             push::feeds(&to, &store, keys, ends, bytes_max)?;
             Ok(Pushed { archives, signed, group, releases })
         };
-        Ok(self.block_on_thread(write)??)
+        let pushed = self.block_on_thread(write)??;
+        if let (Some(group), Some(member), Some(key)) = (&pushed.group, &member, &signer) {
+            EnvelopePush { call: self, store: &store, to: &to, group, member, key }.run()?;
+        }
+        Ok(pushed)
+    }
+
+    /// Returns the released packages of this machine, each with the key that has signed it.
+    fn own_releases(&self, trust: &TrustState) -> Result<Vec<(AttesterKey, Name)>> {
+        let own = Name::new(SELF).expect("the name is valid");
+        let releases = self.machine.releases(trust, &own, None)?;
+        let packages = releases.newest().filter(|published| published.release.package.is_some());
+        Ok(packages
+            .map(|published| {
+                (published.signed.statement().attester, published.release.name.clone())
+            })
+            .collect())
     }
 
     /// Adds the feeds of all voters to the site in `directory`.
@@ -213,8 +229,14 @@ impl Call {
         Ok(nars)
     }
 
-    /// Completes this machine's feed with a new head. Returns its keys that have a feed.
-    fn sign_own(&self, store: &Arc<Store>, to: &Destination) -> Result<Vec<AttesterKey>> {
+    /// Completes this machine's feed with a new head. Returns its keys that have a feed. Leaves
+    /// the key in `unlocked` if it may sign, so that nobody is asked twice for the passphrase.
+    fn sign_own(
+        &self,
+        store: &Arc<Store>,
+        to: &Destination,
+        unlocked: &mut Option<KeyFile>,
+    ) -> Result<Vec<AttesterKey>> {
         let own = self.machine.keys().attesters()?;
         let Some(key) = self.machine.keys().attester()? else { return Ok(own) };
         let is_member = self.machine.group()?.is_some_and(|group| group.member(&own).is_some());
@@ -224,7 +246,8 @@ impl Call {
         // The owner of a void key must still be able to publish its revocation.
         if attest::invalidation_of_next(store, &key)?.is_none() {
             push::check_own(to, store, key)?;
-            let attester = self.attester(self.machine.unlocked_key()?, Reach::Peers);
+            let attester =
+                self.attester(unlocked.insert(self.machine.unlocked_key()?).clone(), Reach::Peers);
             if let Some(group) = self.machine.unacknowledged(store)? {
                 attester.append(store, group.acknowledge())?;
             }

@@ -1,0 +1,126 @@
+//! Writes a member's provenance for the group's packages to a mirror, where users and their tools
+//! can get it. Only the member can sign it.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use attest::{intoto::output_files, key::KeyFile};
+use mirror::{Destination, internal::envelopes};
+use protocol::{
+    id::ActionId,
+    name::Name,
+    output::Outputs,
+    statement::{Body, Signed},
+};
+use store::Store;
+use trust::group::Document;
+
+use crate::machine::{
+    Call, Error, Result,
+    votes::{exports::Lineage, listings},
+};
+
+/// Minimum interval between two searches for the package of one action. A search can also fail
+/// because the cache has lost what a recipe reads.
+const SEARCH_INTERVAL: Duration = Duration::from_hours(24);
+
+/// A member's push, after its feed has been written.
+pub(super) struct EnvelopePush<'p> {
+    pub(super) call: &'p Call,
+    pub(super) store: &'p Arc<Store>,
+    pub(super) to: &'p Arc<Destination>,
+    pub(super) group: &'p Document,
+    pub(super) member: &'p Name,
+    pub(super) key: &'p KeyFile,
+}
+
+impl EnvelopePush<'_> {
+    /// Writes the envelopes that the destination lacks. Evaluates nothing if there are none.
+    pub(super) fn run(&self) -> Result<()> {
+        let built = self.offered_builds()?;
+        let mut votes = self.unwritten_votes(&built)?;
+        if votes.is_empty() {
+            return Ok(());
+        }
+        let reader = self.call.unattended().within_store().as_member(self.member, None, None);
+        let trust = reader.judgement(self.store, None)?;
+        for listing in self.group.terms().packages.iter().rev().flat_map(listings::in_set) {
+            let package = match listings::judge(&reader, &trust, &listing) {
+                Ok(Some(package)) => package,
+                Err(Error::Interrupted) => return Err(Error::Interrupted),
+                // The member has no vote for a package that cannot be evaluated.
+                Ok(None) | Err(_) => continue,
+            };
+            let roots = package.evaluation.roots.iter();
+            let roots = roots.filter(|_| !package.evaluation.is_incomplete);
+            for last in roots.filter_map(|root| package.step(&root.derivation)) {
+                let Some(vote) = votes.remove(&last.action) else { continue };
+                let files = output_files(self.store, &built[&last.action])?;
+                let envelope = Lineage::new(&package, last).sign(&vote, &files, self.key)?;
+                let to = self.to.clone();
+                self.call.block_on_thread(move || envelopes::write(&to, &vote, &envelope))??;
+            }
+            if votes.is_empty() {
+                break;
+            }
+        }
+        // The outputs that evaluations read are offered too. Each push would search for them again.
+        for action in votes.keys() {
+            self.call
+                .machine
+                .cache()
+                .put(self.search_key(action).as_bytes(), &attest::now().to_le_bytes());
+        }
+        Ok(())
+    }
+
+    fn was_searched(&self, action: &ActionId) -> bool {
+        let time = self.call.machine.cache().get(self.search_key(action).as_bytes());
+        time.and_then(|bytes| bytes.try_into().ok())
+            .map(u64::from_le_bytes)
+            .is_some_and(|time| attest::now().abs_diff(time) < SEARCH_INTERVAL.as_secs())
+    }
+
+    /// Returns the cache key of the time at which no package had an action as its last step.
+    fn search_key(&self, action: &ActionId) -> String {
+        format!("no package {:?} {} {action}", self.call.machine.home(), self.group.id())
+    }
+
+    /// Returns the shared builds that users may ask for, and whose outputs are all in the store.
+    fn offered_builds(&self) -> Result<BTreeMap<ActionId, Outputs>> {
+        let Self { call, store, .. } = self;
+        let mut built = BTreeMap::new();
+        for nar in call.machine.offered() {
+            for action in store.producers(&nar)? {
+                if store.is_shared_action(&action)
+                    && !self.was_searched(&action)
+                    && let Some(own) = store.realisation(&action)?
+                    && own.outputs.values().all(|output| store.contains(&output.nar))
+                {
+                    built.insert(action, own.outputs);
+                }
+            }
+        }
+        Ok(built)
+    }
+
+    fn unwritten_votes(
+        &self,
+        built: &BTreeMap<ActionId, Outputs>,
+    ) -> Result<BTreeMap<ActionId, Signed>> {
+        if built.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let (to, store, key) = (self.to.clone(), self.store.clone(), self.key.attester());
+        let actions = built.keys().copied().collect();
+        let votes = self
+            .call
+            .block_on_thread(move || envelopes::unwritten(&to, &store, key, &actions))??;
+        let with_action = |vote: Signed| match &vote.statement().body {
+            Body::Built(voted) if voted.outputs == built[&voted.action] => {
+                Some((voted.action, vote))
+            }
+            _ => None,
+        };
+        Ok(votes.into_iter().filter_map(with_action).collect())
+    }
+}
