@@ -3,6 +3,7 @@
 //! ```text
 //! state.rs  events ─▶ running, waiting and finished executions; messages    pure
 //! tree.rs   state, width, height ─▶ lines                                   pure
+//! wrap.rs   message, width ─▶ lines                                         pure
 //! meter.rs  progress of a download
 //! here      a thread that repaints the tree
 //! ```
@@ -10,6 +11,7 @@
 mod meter;
 mod state;
 mod tree;
+mod wrap;
 
 use std::{
     collections::VecDeque,
@@ -138,9 +140,10 @@ impl Display {
     fn show(&self, screen: &mut Screen, message: Option<Message>) {
         match (self.mode, message) {
             (Mode::Tree, Some(Message::Notable(line))) => screen.messages.push_back(line),
-            (Mode::Lines, Some(Message::Notable(line) | Message::Started(line))) => {
-                print_error(&line.painted())
-            }
+            (
+                Mode::Lines,
+                Some(Message::Notable(line) | Message::Started(line) | Message::Finished(line)),
+            ) => print_error(&line.painted()),
             _ => {}
         }
     }
@@ -172,7 +175,9 @@ impl Display {
         if screen.painted > 0 {
             text.push_str(&format!("\x1b[{}A\x1b[J", screen.painted));
         }
-        for line in std::mem::take(&mut screen.messages) {
+        let summary = screen.state.summary(Instant::now()).filter(|_| over);
+        let messages = std::mem::take(&mut screen.messages).into_iter().chain(summary);
+        for line in messages.flat_map(|message| wrap::lines(message, width)) {
             text.push_str(&crate::output::harmless(&line.painted()));
             text.push('\n');
         }

@@ -17,12 +17,15 @@ use super::{
 };
 use crate::{
     exit::signing_hint,
-    output::{Style, bytes, duration, plain, without_colours},
+    output::{Style, bytes, duration, list, plain, without_colours},
     verdict::summary,
 };
 
 /// Interval between reminders about a running execution, if no live tree is shown.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Minimum duration of an execution that keeps a line of its own above a live tree.
+const NOTABLE_TIME_MIN: Duration = Duration::from_secs(30);
 
 /// Maximum length of a displayed name, in characters.
 const NAME_CHARS_MAX: usize = 32;
@@ -46,6 +49,16 @@ pub(super) struct State {
     pub(super) undecided: usize,
     /// The names of the executions that will start next, where known.
     pub(super) next: Vec<String>,
+    /// The short executions that have ended, by their verb.
+    finished: BTreeMap<&'static str, Tally>,
+}
+
+/// The executions that have ended in one way.
+#[derive(Default)]
+struct Tally {
+    count: usize,
+    /// The name of the last one, which is usually a requested package.
+    last: String,
 }
 
 /// A running build or fetch.
@@ -73,6 +86,9 @@ pub(super) enum Message {
     /// The start of an execution. This message is not printed if there is a live tree, because the
     /// tree already shows the execution.
     Started(Line),
+    /// The successful end of a short execution. Below a live tree, [`State::summary`] replaces these
+    /// messages.
+    Finished(Line),
     /// Any other message.
     Notable(Line),
 }
@@ -93,6 +109,7 @@ impl State {
             done: 0,
             undecided: 0,
             next: Vec::new(),
+            finished: BTreeMap::new(),
         }
     }
 
@@ -189,11 +206,28 @@ impl State {
         }
     }
 
-    fn finish(&mut self, id: &DerivationId, past: &str, time: Duration) -> Option<Message> {
+    fn finish(&mut self, id: &DerivationId, past: &'static str, time: Duration) -> Option<Message> {
         let Running { name, place, .. } = self.running.remove(id)?;
         let line =
             Line::default().styled(Style::Good, "✔").plain(format!(" {past} {name} {place}"));
-        Some(Message::Notable(line.styled(Style::Dim, duration(time))))
+        let line = line.styled(Style::Dim, duration(time));
+        if time >= NOTABLE_TIME_MIN {
+            return Some(Message::Notable(line));
+        }
+        let tally = self.finished.entry(past).or_default();
+        *tally = Tally { count: tally.count + 1, last: name };
+        Some(Message::Finished(line))
+    }
+
+    /// Returns one line for all short executions, if there were any.
+    pub(super) fn summary(&self, now: Instant) -> Option<Line> {
+        let describe = |(past, Tally { count, last }): (&&str, &Tally)| match count - 1 {
+            0 => format!("{past} {last}"),
+            others => format!("{past} {last} and {others} more"),
+        };
+        let text = list(self.finished.iter().map(describe));
+        let line = Line::default().styled(Style::Good, "✔").plain(format!(" {text} "));
+        (!text.is_empty()).then(|| line.styled(Style::Dim, duration(now - self.begun)))
     }
 
     /// Returns a reminder for each execution whose last reminder was at least [`REMINDER_INTERVAL`]
@@ -330,7 +364,9 @@ pub(super) mod tests {
 
     #[track_caller]
     fn assert_message(said: Option<Message>, expected: &str) {
-        let Some(Message::Notable(line)) = said else { panic!("{said:?}") };
+        let Some(Message::Notable(line) | Message::Finished(line)) = said else {
+            panic!("{said:?}")
+        };
         assert_eq!(line.text(), expected);
     }
 
@@ -371,6 +407,22 @@ pub(super) mod tests {
         state.handle_event(&id(3), Event::Building(Building::Step { step: 1, total: 1 }), later);
         let said = state.handle_event(&id(3), Event::Ended(later - now), later);
         assert_message(said, "✔ built c 0.0 s");
+    }
+
+    #[test]
+    fn short_executions_share_one_line() {
+        let now = Instant::now();
+        let mut state = State::new("all".into(), now);
+        assert_eq!(state.summary(now), None);
+        for (name, fetches, seconds) in
+            [("source", true, 1), ("a", false, 1), ("slow", false, 30), ("tool", false, 1)]
+        {
+            begin(&mut state, 1, name, fetches, now);
+            let said = state.handle_event(&id(1), Event::Ended(Duration::from_secs(seconds)), now);
+            assert_eq!(matches!(said, Some(Message::Notable(_))), name == "slow");
+        }
+        let summary = state.summary(now + Duration::from_secs(33)).unwrap();
+        assert_eq!(summary.text(), "✔ built tool and 1 more, fetched source 33 s");
     }
 
     #[test]

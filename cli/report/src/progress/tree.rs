@@ -12,8 +12,9 @@
 //! ∑ 2 running, 13 waiting, 20 done 6.0 s
 //! ```
 //!
-//! Finished executions are printed above the tree, one line each. An execution whose inputs are not
-//! known yet may turn out not to be needed. The totals count these as *may be skipped*.
+//! Failed and long executions leave a line above the tree, and all others share one at the end. An
+//! execution whose inputs are not known yet may turn out not to be needed. The totals count these as
+//! *may be skipped*.
 
 use std::time::Instant;
 
