@@ -99,6 +99,11 @@ impl BuildArgs {
     }
 }
 
+/// Cleans an argument that people copy from a mail or a chat.
+pub(crate) fn pasted(text: &str) -> Result<String, std::convert::Infallible> {
+    Ok(protocol::text::pasted(text))
+}
+
 /// Parses the address of a node.
 pub(crate) fn parse_address(text: &str) -> Result<Multiaddr, CliError> {
     protocol::text::pasted(text).parse().map_err(|error| {

@@ -7,6 +7,7 @@ use clap::{
     CommandFactory as _, FromArgMatches as _,
     error::{ContextKind, ContextValue, ErrorKind},
 };
+use protocol::internal::capitals::lowered;
 use report::{
     Context,
     exit::{self, CliError, Code},
@@ -59,6 +60,7 @@ mod show;
 mod site;
 mod status;
 mod store;
+mod suggestions;
 mod tools;
 mod trust;
 mod verify;
@@ -193,6 +195,7 @@ impl Cli {
                     let tip = vec!["arguments for the program go after `--`".into()];
                     error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tip));
                 }
+                suggestions::add(&mut error, &command, &words);
                 report_clap_error(&error)
             }
         }
@@ -241,9 +244,18 @@ fn purpose(command: &Command, matches: &clap::ArgMatches) -> Purpose {
     }
 }
 
-/// Returns the arguments of this process, with `assize help build` as `assize build --help`.
+/// Returns the arguments of this process, with `assize help build` as `assize build --help`, and
+/// with keys and ids in lower case.
 fn command_line() -> Vec<std::ffi::OsString> {
     let mut words: Vec<_> = std::env::args_os().collect();
+    // The words after `--` belong to another program.
+    for word in words.iter_mut().take_while(|word| *word != "--") {
+        let Some(text) = word.to_str() else { continue };
+        *word = match text.split_once('=').filter(|_| text.starts_with("--")) {
+            Some((option, value)) => format!("{option}={}", lowered(value)).into(),
+            None => lowered(text).into(),
+        };
+    }
     if words.get(1).is_some_and(|first| first == "help" || first == "version") {
         let flag = format!("--{}", words.remove(1).display());
         words.push(flag.into());

@@ -1,5 +1,6 @@
 //! Items that only the other crates of Assize need. Any release may change them.
 
+pub mod capitals;
 pub mod secret;
 pub mod swarm;
 

@@ -57,7 +57,7 @@ pub fn unix_lines(text: &str) -> String {
 }
 
 /// Removes what mail and chat add to a key, a ticket or a link: white space, invisible characters,
-/// the marks of a reply, and punctuation around it.
+/// the marks of a reply, and punctuation around it. A key, a ticket or an id gets lower case.
 pub fn pasted(text: &str) -> String {
     let is_added = |character: &char| {
         character.is_whitespace()
@@ -67,8 +67,8 @@ pub fn pasted(text: &str) -> String {
             )
     };
     let text = String::from_iter(text.chars().filter(|character| !is_added(character)));
-    text.trim_matches(['<', '(', ')', '\'', '"', '`', '‘', '’', '“', '”', '„', '.', ',', ';'])
-        .into()
+    let marks = ['<', '(', ')', '\'', '"', '`', '‘', '’', '“', '”', '„', '.', ',', ';'];
+    crate::internal::capitals::lowered(text.trim_matches(marks))
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use trust::{
     coalition::Exposure,
     date::Day,
     policy::{PackagePolicy, Preset, RuleSource},
-    roster::Attester,
+    roster::{Attester, EVERYONE},
 };
 
 use crate::{
@@ -24,11 +24,22 @@ use crate::{
 /// Maximum size of a policy file, in bytes.
 const POLICY_BYTES_MAX: u64 = 1 << 20;
 
-/// Parses a rule such as `2 of alice,bob,carol`, and returns the corresponding policy.
+/// Parses a rule such as `2 of alice,bob,carol` or `majority of everyone`, and returns the
+/// corresponding policy.
 pub fn parse_threshold(text: &str) -> Option<Value> {
     let (count, names) = text.split_once(" of ")?;
-    let names: Vec<_> = names.split(',').map(str::trim).collect();
-    Some(json!({ "rule": { "atLeast": count.trim().parse::<u32>().ok()?, "of": names } }))
+    let count = match count.trim() {
+        share @ ("all" | "majority" | "two-thirds") => json!(share),
+        number => json!(number.parse::<u32>().ok()?),
+    };
+    // `assize trust list` marks a roster group with `@`.
+    let names = Vec::from_iter(names.split(',').map(|name| name.trim().trim_start_matches('@')));
+    let voters = match names[..] {
+        // In a list, a roster group has only one vote.
+        [pool] if pool == EVERYONE || count != 1 => json!(pool),
+        _ => json!(names),
+    };
+    Some(json!({ "rule": { "atLeast": count, "of": voters } }))
 }
 
 /// Reads a policy, which is given as a preset name, a threshold rule or a file path.

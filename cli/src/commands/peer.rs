@@ -4,17 +4,17 @@ use std::{collections::BTreeMap, process::ExitCode};
 
 use node::{
     control::NodeClient,
-    net::peers::{Peers, PeersFile, split},
+    net::peers::{PeersFile, id_of, split},
 };
 use protocol::ticket::{Ticket, TicketError};
 use qrcode::{EcLevel, QrCode, render::unicode};
 use report::{
     Context,
     exit::{CliError, Code},
-    output,
+    network, output,
 };
 
-use crate::args::parse_address;
+use crate::args::{parse_address, pasted};
 
 /// Manage the nodes that your node connects to
 ///
@@ -43,8 +43,8 @@ pub(crate) enum PeerCommand {
     /// Remove a node from the list
     #[command(after_help = examples!("assize peer remove 12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5"))]
     Remove {
-        /// Id of the node, from `assize peer list`
-        #[arg(value_parser = pasted)]
+        /// Name from `assize node status`, id from `assize peer list`, ticket or address
+        #[arg(value_name = "NODE", value_parser = pasted)]
         id: String,
     },
 }
@@ -54,7 +54,7 @@ impl PeerCommand {
         let file = PeersFile::new(context.machine.home());
         match self {
             Self::Invite { qr } => invite(context, qr)?,
-            Self::Add { address } if address.to_ascii_lowercase().starts_with("peer:") => {
+            Self::Add { address } if address.starts_with("peer:") => {
                 add_ticket(context, &file, &parse_ticket(&address)?)?;
             }
             Self::Add { address } => {
@@ -67,20 +67,7 @@ impl PeerCommand {
                 });
             }
             Self::List => list(context, &file)?,
-            Self::Remove { id } => {
-                let known = |peers: &mut Peers| match id.parse() {
-                    Ok(peer) => {
-                        peers.owners.remove(&id);
-                        peers.peers.remove(&peer).is_some()
-                    }
-                    Err(_) => false,
-                };
-                if !file.change(|peers| Ok(known(peers)))? {
-                    let what = format!("there is no node `{id}` in the list");
-                    return Err(CliError::new(Code::NotFound, what)
-                        .hint("run `assize peer list` to list the nodes"));
-                }
-            }
+            Self::Remove { id } => remove(context, &file, &id)?,
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -100,6 +87,36 @@ fn add_ticket(context: &Context, file: &PeersFile, ticket: &Ticket) -> Result<()
         context
             .tell(&format!("to trust the builds of its owner, run `assize trust add NAME {key}`"));
     }
+    Ok(())
+}
+
+/// Removes the node with this id, ticket or address, or all nodes of an owner.
+fn remove(context: &Context, file: &PeersFile, text: &str) -> Result<(), CliError> {
+    let label = network::peer_labels(&context.machine);
+    let owner = context.call().find_attester(text).ok().map(|key| key.to_string());
+    let node = (text.parse().ok())
+        .or_else(|| id_of(&text.parse::<Ticket>().ok()?.node))
+        .or_else(|| Some(split(&text.parse().ok()?).ok()?.0));
+    let removed = file.change(|list| {
+        let mut removed = Vec::new();
+        list.peers.retain(|peer, _| {
+            let id = peer.to_string();
+            let is_meant =
+                node == Some(*peer) || owner.is_some() && list.owners.get(&id) == owner.as_ref();
+            removed.extend(is_meant.then_some(id));
+            !is_meant
+        });
+        list.owners.retain(|id, _| !removed.contains(id));
+        Ok(removed)
+    })?;
+    if removed.is_empty() {
+        return Err(CliError::new(
+            Code::NotFound,
+            format!("there is no node `{text}` in the list"),
+        )
+        .hint("run `assize peer list` to list the nodes; a group's own nodes are not among them"));
+    }
+    removed.iter().for_each(|id| context.tell(&format!("removed {}", label(id))));
     Ok(())
 }
 
@@ -143,8 +160,4 @@ fn parse_ticket(text: &str) -> Result<Ticket, CliError> {
         CliError::from_error(Code::Usage, &error)
             .hint("copy the whole line that `assize peer invite` printed")
     })
-}
-
-fn pasted(text: &str) -> Result<String, std::convert::Infallible> {
-    Ok(protocol::text::pasted(text))
 }

@@ -95,7 +95,7 @@ pub(crate) enum TrustCommand {
 
 pub(super) fn key_or_ticket(text: &str) -> Result<AttesterKey, String> {
     let text = protocol::text::pasted(text);
-    if !text.to_ascii_lowercase().starts_with("peer:") {
+    if !text.starts_with("peer:") {
         return text.parse().map_err(|error: protocol::key::KeyError| error.to_string());
     }
     let ticket: Ticket =

@@ -43,7 +43,7 @@ impl Address {
         }
         let text = protocol::text::pasted(text);
         let (address, fragment) = text.split_once('#').unwrap_or((&text, ""));
-        Ok((address.parse()?, fragment.into()))
+        Ok((address.parse()?, protocol::internal::capitals::lowered(fragment)))
     }
 
     pub(crate) fn join(&self, path: &str) -> Url {
@@ -94,7 +94,7 @@ impl FromStr for Link {
 
 pub(crate) fn parse_version(text: &str) -> Option<Acknowledgement> {
     let (number, hash) = text.split_once('-')?;
-    let id = format!("{}:{hash}", GroupId::KIND).parse().ok()?;
+    let id = format!("{}:{}", GroupId::KIND, hash.to_ascii_lowercase()).parse().ok()?;
     Some(Acknowledgement { number: number.parse().ok()?, id })
 }
 

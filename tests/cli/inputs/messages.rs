@@ -121,3 +121,28 @@ fn policy_in_use_needs_no_change() {
     sandbox.configure("{ policy: 'one', share: [] }").ok(["policy", "use", "one"]);
     sandbox.fails(&["policy", "use", "local-only"], 12, &["by hand"]);
 }
+
+#[test]
+fn command_of_another_tool_gets_a_suggestion() {
+    let sandbox = project("");
+    for (word, meant) in [
+        ("gc", "`assize store gc`"),
+        ("cleanup", "`assize store gc`"),
+        ("exec", "`assize shell -- COMMAND`"),
+        ("develop", "`assize shell`"),
+        ("login", "`assize group login`"),
+        ("instal", "'install'"),
+    ] {
+        sandbox.fails(&["-q", word], 2, &[meant]);
+    }
+    assert!(!sandbox.fails(&["group", "gc"], 2, &[]).err.contains("store gc"));
+}
+
+#[test]
+fn finished_build_leaves_one_line_on_a_terminal() {
+    let sandbox = project(
+        "all: { ['n' + n]: tools.write({ name: 'n' + n, file: 'a', text: '' + n }) for n in std.range(1, 5) }",
+    );
+    let shown = sandbox.script("TERM=xterm script -qec 'assize build all' /dev/null");
+    assert!(shown.matches("✔ built").count() == 1 && shown.contains(" more "), "{shown}");
+}

@@ -99,11 +99,75 @@ fn pasted_ticket_equals_the_printed_one() {
     for pasted in [
         format!(" {start}\r\n {end}\r"),
         format!("> {start}\n> {end}"),
+        ticket.to_uppercase(),
         format!("“{start}\u{200b}{end}”."),
     ] {
         assert_eq!(added(&pasted), added(ticket.trim()));
     }
     project("").fails(&["peer", "add", start], 2, &["whole line"]);
+}
+
+#[test]
+fn keys_and_ids_in_capitals_are_accepted_and_stored_in_lower_case() {
+    let sandbox = project("a: tools.write({ name: 'a', file: 'a', text: 'a' })");
+    let key = project("").ok(["key", "show"]);
+    let key = key.trim();
+    sandbox.ok(["trust", "add", "bob", &format!("\u{feff}{}\r", key.to_uppercase())]);
+    assert!(sandbox.script("cat $ASSIZE_HOME/trust.json").contains(key));
+    let built = sandbox.json(&["build", "a"]);
+    let action = built[0]["action"].as_str().unwrap();
+    let nar = sandbox.build("a");
+    for (command, id) in [
+        (&["attest", "list"][..], key),
+        (&["nar", "ls"], &nar),
+        (&["log"], &action[..20]),
+        (&["store", "pin", "kept"], action),
+    ] {
+        let [lower, upper] =
+            [id.to_owned(), id.to_uppercase()].map(|id| sandbox.ok(command.iter().chain([&&*id])));
+        assert_eq!(lower, upper);
+    }
+    assert_eq!(
+        sandbox.script("assize shell --builtin numbers.numbers -- echo KEY:ABC"),
+        "KEY:ABC\n"
+    );
+}
+
+#[test]
+fn rule_may_name_everyone_or_a_roster_group() {
+    let sandbox = project("");
+    sandbox.script("rm $XDG_CONFIG_HOME/assize/config.jsonnet");
+    for name in ["alice", "bob"] {
+        sandbox.ok(["trust", "add", name, &project("").ok(["key", "show"]), "-g", "work"]);
+    }
+    for (rule, shown) in [
+        ("1 of everyone", "1 of 3 in everyone"),
+        ("2 of everyone", "2 of 3 in everyone"),
+        ("all of everyone", "3 of 3 in everyone"),
+        ("2 of work", "2 of 2 in work"),
+        ("majority of @work", "2 of 2 in work"),
+    ] {
+        sandbox.ok(["policy", "use", rule]);
+        let policy = sandbox.ok(["policy", "show"]);
+        assert!(policy.contains(shown), "{policy}");
+    }
+}
+
+#[test]
+fn peer_is_removed_by_any_of_its_names() {
+    let ticket =
+        project("").script("assize node start >&2; assize peer invite; assize node stop >&2");
+    let sandbox = project("");
+    sandbox.ok(["trust", "add", "bob", &ticket]);
+    sandbox.ok(["peer", "add", &ticket]);
+    let listed = sandbox.ok(["peer", "list"]);
+    let (id, address) = listed.lines().next().unwrap().split_once("  ").unwrap();
+    sandbox.fails(&["peer", "remove", "carol"], 4, &["there is no node `carol`"]);
+    for name in ["bob", id, &ticket, &format!("{address}/p2p/{id}")] {
+        sandbox.ok(["peer", "add", &ticket]);
+        sandbox.ok(["peer", "remove", name]);
+        assert_eq!(sandbox.ok(["peer", "list"]), "");
+    }
 }
 
 #[test]

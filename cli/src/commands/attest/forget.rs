@@ -19,6 +19,7 @@ use crate::terminal::Terminal;
 #[command(after_help = examples!("assize attest forget key:qe4xodvipulv6vvdkrtmgtd6ztfy3curwtxdpis56yhvxd6jwokmowzy"))]
 pub(crate) struct Forget {
     /// Key of the builder (`key:…`)
+    #[arg(value_parser = crate::args::pasted)]
     key: String,
 }
 

@@ -124,7 +124,7 @@ pub(super) fn member(text: &str) -> Result<Member, String> {
     Ok(Member {
         name: Name::new(name).map_err(|error| error.to_string())?,
         key: key.map(key_or_ticket).transpose()?,
-        node: key.and_then(|text| text.parse().ok()),
+        node: key.and_then(|text| protocol::text::pasted(text).parse().ok()),
     })
 }
 

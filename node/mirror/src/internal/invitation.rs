@@ -109,7 +109,11 @@ impl FromStr for Invitation {
         }
         let text = protocol::text::pasted(text);
         let (sources, fragment) = text.split_once('#').unwrap_or((&text, ""));
-        let (first, list) = match sources.strip_prefix(NODES_START) {
+        let fragment = &fragment.to_ascii_lowercase()[..];
+        let nodes = sources
+            .split_at_checked(NODES_START.len())
+            .and_then(|(start, list)| start.eq_ignore_ascii_case(NODES_START).then_some(list));
+        let (first, list) = match nodes {
             Some(list) => (None, Some(list.trim_end_matches('/'))),
             None => {
                 let parts =
@@ -177,6 +181,15 @@ mod tests {
             let wrapped = format!("<{}\r\n {}>", &text[..40], &text[40..]);
             assert_eq!(wrapped.parse::<Invitation>().unwrap(), link, "{text}");
             assert!(text[..text.len() - 1].parse::<Invitation>().is_err());
+        }
+    }
+
+    #[test]
+    fn link_in_capitals_is_the_same_link() {
+        for link in
+            [invitation(&["https://a.example"], 0, None), invitation(&[], 2, Some(Secret([1; 32])))]
+        {
+            assert_eq!(link.to_string().to_uppercase().parse::<Invitation>().unwrap(), link);
         }
     }
 
