@@ -150,20 +150,20 @@ fn omission(reason: Omission) -> &'static str {
 
 fn hidden_command(hidden: &HiddenCommand<'_>) -> Vec<Message> {
     let HiddenCommand { name, other, attribute, description, is_effective } = hidden;
-    let about = description.map(|text| format!(": {text}")).unwrap_or_default();
-    let text = format!(
-        "`{name}` can hide `{}` from you and from other programs, unless you add `--as`. \
-         The package is `{attribute}`{about}",
-        other.display(),
-    );
-    if !is_effective {
-        return vec![note(text)];
-    }
+    let other = other.display();
+    let about = description.map(|text| format!(" ({text})")).unwrap_or_default();
+    let text = format!("the package `{attribute}`{about} has a command `{name}`, like `{other}`");
+    let mut lines = vec![
+        // Only a name that the user has not typed can surprise them.
+        if name.as_str() == *attribute { note(format!("note: {text}")) } else { warning(text) },
+        note("  the first on your PATH runs, also in scripts; `--as NAME` chooses another name"),
+    ];
     let remembered = format!(
-        "a shell that has already run `{name}` keeps the other one, without a sandbox, \
+        "  a shell that has already run `{name}` keeps the other one, without a sandbox, \
          until you run `hash -r`"
     );
-    vec![warning(text), note(remembered)]
+    lines.extend(is_effective.then(|| note(remembered)));
+    lines
 }
 
 /// Returns the end of a sentence that begins with "because".

@@ -1,6 +1,6 @@
 //! `assize list`, `remove`, `rollback` and `generations`. These commands work without the store.
 
-use std::process::ExitCode;
+use std::{collections::BTreeSet, process::ExitCode};
 
 use node::internal::{
     listings::{Listing, Place},
@@ -96,14 +96,45 @@ fn contested(context: &Context) -> Vec<(Listing, Summary)> {
 #[command(alias = "uninstall", after_help = examples!("assize remove lua"))]
 pub(crate) struct Remove {
     /// Commands to remove
-    #[arg(value_name = "NAME", required = true)]
+    #[arg(value_name = "NAME", required_unless_present = "all")]
     names: Vec<Name>,
+
+    /// Remove all installed programs
+    #[arg(long, conflicts_with = "names")]
+    all: bool,
 }
 
 impl Remove {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        print_switch(context, &context.machine.profile()?.remove(&self.names)?)?;
+        let profile = context.machine.profile()?;
+        let names = if self.all { profile.programs()?.into_keys().collect() } else { self.names };
+        print_switch(context, &profile.remove(&names)?)?;
+        tell_kept_programs(context);
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Names the programs that take up space only because another generation has them.
+pub(super) fn tell_kept_programs(context: &Context) {
+    // A damaged profile is no reason for a removal or a collection to fail.
+    let Ok(profile) = context.machine.profile() else { return };
+    let Ok(installed) = profile.programs() else { return };
+    let numbers = profile.numbers().unwrap_or_default();
+    let generations = numbers.iter().flat_map(|number| profile.read(&number.to_string()));
+    let kept: BTreeSet<_> = generations
+        .flat_map(|generation| generation.programs)
+        .filter(|(_, old)| installed.values().all(|program| program.nar != old.nar))
+        .map(|(name, _)| match installed.contains_key(&name) {
+            true => format!("another build of {name}"),
+            false => name.to_string(),
+        })
+        .collect();
+    if !kept.is_empty() && !context.json {
+        context
+            .tell(&format!("other generations keep {}, for `assize rollback`", output::list(kept)));
+        context.tell(&output::hint(
+            "to free that space, run `assize generations --keep 1`, and then `assize store gc`",
+        ));
     }
 }
 

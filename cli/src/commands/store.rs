@@ -318,6 +318,7 @@ fn gc(context: &Context, store: &Store, dry_run: bool, days: Option<u32>) -> Res
         count(cached.files, "cached file"),
         count(report.kept.files, "archive")
     ));
+    super::installed::tell_kept_programs(context);
     Ok(())
 }
 

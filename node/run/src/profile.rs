@@ -58,6 +58,9 @@ pub const LAUNCH: &str = "--launch";
 /// The name of the symlink to the current generation.
 pub const CURRENT: &str = "current";
 
+/// The number of the generation before the first installation.
+const EMPTY: u32 = 0;
+
 /// The name prefix for temporary files.
 const TEMPORARY: &str = "tmp-";
 
@@ -241,13 +244,10 @@ impl Profile {
     }
 
     /// Switches to generation `to`. If `to` is `None`, switches to the current generation's parent.
+    /// The parent of the first generation is generation 0, which has no programs.
     pub fn rollback(&self, to: Option<u32>) -> Result<Switch, ProfileError> {
         let _lock = self.lock()?;
-        let to = match to {
-            Some(to) => to,
-            None if self.current()?.is_none() => return Err(ProfileError::NoParent),
-            None => self.read(CURRENT)?.parent.ok_or(ProfileError::NoParent)?,
-        };
+        let to = to.map_or_else(|| self.parent(), Ok)?;
         if !self.numbers()?.contains(&to) {
             return Err(ProfileError::NoGeneration(to));
         }
@@ -256,6 +256,16 @@ impl Profile {
         let after = self.read(&to.to_string())?.programs;
         self.switch(to)?;
         Ok(Switch { generation: Some(to), before, after })
+    }
+
+    /// Returns the generation before the current one. Creates the empty one when it is first needed.
+    fn parent(&self) -> Result<u32, ProfileError> {
+        self.current()?.filter(|number| *number != EMPTY).ok_or(ProfileError::NoParent)?;
+        let parent = self.read(CURRENT)?.parent.unwrap_or(EMPTY);
+        if parent == EMPTY && !self.numbers()?.contains(&EMPTY) {
+            self.add(EMPTY, None, Programs::new())?;
+        }
+        Ok(parent)
     }
 
     /// Deletes old generations, retaining the current one plus the `keep` most recent of the rest.
@@ -314,15 +324,7 @@ impl Profile {
                 self.check_understood()?;
             }
             let number = self.numbers()?.last().map_or(1, |last| last.saturating_add(1));
-            let new = Generation {
-                parent: generation,
-                created: platform::now(),
-                programs: after.clone(),
-            };
-            let staged = self.directory.join(format!("{TEMPORARY}{number}"));
-            self.write(&staged, CURRENT, &new)
-                .and_then(|()| files::rename(&staged, self.directory.join(number.to_string())))
-                .map_err(failed(&staged))?;
+            self.add(number, generation, after.clone())?;
             generation = Some(number);
         }
         // Switch even if nothing changed: an earlier command may have been killed before it synced
@@ -331,6 +333,19 @@ impl Profile {
             self.switch(number)?;
         }
         Ok(Switch { generation, before, after })
+    }
+
+    /// Creates a numbered generation atomically.
+    fn add(
+        &self,
+        number: u32,
+        parent: Option<u32>,
+        programs: Programs,
+    ) -> Result<(), ProfileError> {
+        let staged = self.directory.join(format!("{TEMPORARY}{number}"));
+        self.write(&staged, CURRENT, &Generation { parent, created: platform::now(), programs })
+            .and_then(|()| files::rename(&staged, self.directory.join(number.to_string())))
+            .map_err(failed(&staged))
     }
 
     /// Writes a generation to `directory` and syncs it to disk. The launchers refer to the

@@ -183,9 +183,44 @@ impl Shell {
 }
 
 #[test]
+fn first_installation_can_be_undone() {
+    Shell::new().fails("assize rollback", 4, "no earlier generation");
+    let shell = Shell::with("x", &exiting(1));
+    assert_eq!(shell.ok("assize rollback"), "removed x\n");
+    assert_eq!(shell.run("x").code, 127);
+    shell.fails("assize rollback", 4, "no earlier generation");
+    shell.fails("assize rollback 1; x", 1, "generation 1");
+    // The empty generation comes back after it was deleted.
+    shell
+        .ok("assize rollback; assize install -f . x; assize generations --keep 1; assize rollback");
+    assert_eq!(shell.ok("assize list"), "");
+}
+
+#[test]
+fn removal_names_the_commands_that_free_the_space() {
+    let shell = Shell::with("x", &exiting(1));
+    for command in ["assize remove --all", "assize store gc"] {
+        let said = shell.ok(&format!("{command} 2>&1"));
+        assert!(said.contains("generations keep x") && said.contains("--keep 1"), "{said}");
+    }
+    let said = shell.ok("assize generations --keep 1; assize store gc 2>&1");
+    assert!(said.contains("0 archives kept") && !said.contains("generations keep"), "{said}");
+}
+
+#[test]
+fn namesake_on_the_path_is_named() {
+    let shell = Shell::new();
+    shell.sandbox.write_program("x", &exiting(1));
+    let native = "mkdir -p native; touch native/{x,y}; PATH=$PATH:$PWD/native";
+    let said = shell.ok(&format!("{native}; assize install -f . x 2>&1"));
+    assert!(said.contains("/native/x`") && !said.contains("warning"), "{said}");
+    let said = shell.ok(&format!("{native}; assize install -f . x --as y 2>&1"));
+    assert!(said.contains("warning: the package `x`") && said.contains("/native/y`"), "{said}");
+}
+
+#[test]
 fn generations_protect_archives_until_deleted() {
     let shell = Shell::with("x", &exiting(1));
-    shell.fails("assize rollback", 4, "no earlier generation");
     let upgrade = |code| {
         shell.sandbox.write("program.wasm", exiting(code));
         shell.ok("assize upgrade")
