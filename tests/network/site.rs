@@ -279,6 +279,39 @@ fn visitor_verifies_runs_and_builds() {
 }
 
 #[test]
+fn page_of_a_package_begins_with_its_facts() {
+    let Machine { sandbox, .. } = &machine();
+    let address = tests::reserve_address();
+    sandbox.configure("{ fetch: { privateHosts: ['127.0.0.1'] } }").write(
+        "build.jsonnet",
+        format!(
+            "local assize = import 'assize.libsonnet';
+             local program(name, homepage, file) = assize.package {{
+               name:: name, version:: '1.7', description:: 'shouts', license:: '<b>MIT</b>', homepage:: homepage,
+               build:: assize.run({{
+                 name: name, tool: assize.source('files.wasm'), inputs: {{ file: file }},
+                 args: ['copy', '/in/file', '/out/bin/%s.wasm' % name],
+               }}),
+             }};
+             {{
+               shout: program('shout', 'https://example.org/shout', assize.fetch({{
+                 name: 'shout', url: 'http://{address}/shout.wasm', hash: importstr 'hash',
+               }})),
+               sly: program('sly', 'javascript:alert(1)', assize.source('shout.wasm')),
+             }}"
+        ),
+    );
+    sandbox.script(&format!(
+        r#"printf sha256-%s $(openssl dgst -sha256 -binary shout.wasm | base64) >hash
+        python3 -m http.server -b 127.0.0.1 {port} &>/dev/null & trap "kill $!" EXIT
+        until (: </dev/tcp/127.0.0.1/{port}) 2>/dev/null; do kill -0 $!; sleep 0.1; done
+        assize site site"#,
+        port = address.port()
+    ));
+    browse("facts", &sandbox.project(), &[&address.to_string()]);
+}
+
+#[test]
 fn engines_agree_on_generated_guests() {
     const GUESTS: u64 = 40;
     let sandbox = Sandbox::new(ASSIZE);

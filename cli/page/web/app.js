@@ -2,7 +2,7 @@
 
 import { Runner } from './builds.js'
 import { button, count, element, fill, list, paragraph, row, sentence, table, tableRow } from './dom.js'
-import { badge, packageView } from './package.js'
+import { badge, packageView, version } from './package.js'
 import { Site } from './site.js'
 import { Terminal } from './terminal.js'
 import { trustView } from './trust.js'
@@ -14,7 +14,7 @@ const ROW_HEIGHT_MIN = 34
 const BATCH_ROWS_MAX = 40
 
 const isEmbedded = location.search === '?embed'
-const [nav, notices, content] = ['nav', '#notices', '#view'].map(selector => document.querySelector(selector))
+const [nav, notices, content, footer] = ['nav', '#notices', '#view', 'footer'].map(selector => document.querySelector(selector))
 const link = (href, text) => element('a', { href }, text)
 
 const afterPaint = work => requestAnimationFrame(() => setTimeout(work))
@@ -22,7 +22,7 @@ const afterPaint = work => requestAnimationFrame(() => setTimeout(work))
 /** Adds rows for the first `count` packages, and for the others after the browser has painted those. */
 function addRows (site, body, packages, count) {
   site.verdicts(...packages.slice(0, count)).forEach((verdict, n) => body.append(tableRow([
-    link(`#/package?${new URLSearchParams({ name: packages[n].name })}`, packages[n].name),
+    [link(`#/package?${new URLSearchParams({ name: packages[n].name })}`, packages[n].name), version(packages[n])],
     [badge(verdict), verdict.outputs && verdict.dissent.length > 0 && element('span', { className: 'error' }, ' with dissent')],
     verdict.voters.filter(voter => voter.agreeing === verdict.actions).map(({ name }) => name === 'self' ? 'you' : name).join(', '),
     packages[n].description
@@ -77,7 +77,7 @@ async function startService (site) {
   const service = navigator.serviceWorker
   await service.register('service.js').catch(error => { if (!service.controller) throw error })
   const controlled = service.controller ?? new Promise(resolve => service.addEventListener('controllerchange', resolve))
-  service.onmessage = () => Promise.resolve(site.saved).then(() => nav.append(element('span', { className: 'dim' }, 'Available offline')))
+  service.onmessage = () => Promise.resolve(site.saved).then(() => fill(footer, 'Available offline: this browser has saved the page and its verdicts.'))
   ;(await service.ready).active.postMessage(site.index.offline)
   await controlled
 }
@@ -96,7 +96,8 @@ async function main () {
     view = found ? packageView(site, runner, found, { args: parameters.get('args'), isEmbedded }) : path === '#/trust' ? trustView(site) : listView(site)
     document.title = `${view.title} – ${site.index.title}`
     fill(content, view.elements).style.minHeight = ''
-    content.querySelector('.lead')?.after(notices)
+    const introduction = content.querySelector('.facts') ?? content.querySelector('.lead')
+    introduction?.after(notices)
     if (!notices.isConnected) content.before(notices)
     update()
   }

@@ -8,21 +8,22 @@ const seconds = begun => `${((performance.now() - begun) / 1000).toFixed(1)} s`
 
 export const badge = ({ state }) => element('strong', { className: state }, { unjudged: 'not judged', built: 'built here' }[state] ?? state)
 
+export const version = it => it.version && [' ', element('span', { className: 'dim' }, it.version)]
+
 /** Returns the elements of the view, and a function that updates them after new verdicts. */
 export function packageView (site, runner, it, { args, isEmbedded }) {
   const verdict = element('div')
   const update = () => fill(verdict, describe(site, it))
   const run = runSection(site, runner, it, args)
   const elements = [
-    element('h1', { tabIndex: -1 }, it.name, ' ', element('span', { className: 'dim' }, it.version)),
+    element('h1', { tabIndex: -1 }, it.name, version(it)),
     element('p', { className: 'lead sentence' }, it.description),
-    it.license && element('p', { className: 'dim' }, `Licence: ${it.license}`),
+    facts(site, it),
     it.prebuilt && paragraph(`Prebuilt: ${it.prebuilt}. Votes do not prove that this code matches its source.`),
     verdict,
     run,
     it.files.length > 0 && editSection(runner, it),
-    rebuildSection(site, runner, it),
-    site.index.group && it.program !== null && installSection(site, it)
+    rebuildSection(site, runner, it)
   ]
   return { title: it.name, elements: isEmbedded ? run : elements, update }
 }
@@ -46,11 +47,44 @@ function describe (site, it) {
   ]
 }
 
-function installSection (site, it) {
+/** Returns a link to a web address. Any other address stays text, because it could run a script. */
+function address (text) {
+  const isWeb = /^https?:\/\//i.test(text) && URL.canParse(text)
+  return isWeb ? element('a', { href: text, rel: 'noreferrer' }, text) : element('code', {}, text)
+}
+
+/** Shows the package's own source, and the others on request. Sites of earlier releases name none. */
+function sourceList ({ sources: [first, ...others] = [], sourceCount }) {
+  const source = ({ name, location }) => location
+    ? [`${name}, from `, address(location)]
+    : name ? [element('code', {}, name), ' in the project of this site'] : 'the project of this site'
+  const unnamed = sourceCount - others.length - 1
+  return first && [
+    source(first),
+    others.length > 0 && element('details', {},
+      element('summary', {}, count(sourceCount - 1, 'further source')),
+      list([...others.map(source), ...unnamed > 0 ? [`and ${unnamed} more`] : []]))
+  ]
+}
+
+function installation ({ group, builtin }, it) {
   const quoted = word => /^\w[\w.-]*$/.test(word) ? word : `'${word.replace(/[^ -~]|['\\]/g, '?')}'`
-  return section('Install it',
-    paragraph('If the group of this site supplies the package, Assize installs it on your machine. It shows the builders, and asks first.'),
-    element('pre', { className: 'command' }, `assize join ${quoted(site.index.group)}\nassize install ${quoted(it.name)}`))
+  const name = quoted(it.name)
+  const steps = (commands, note) => [element('pre', { className: 'command' }, commands), element('span', { className: 'dim' }, note)]
+  if (group) return steps(`assize join ${quoted(group)}\nassize install ${name}`, 'This needs a package that the group of this site supplies. Assize shows the builders, and asks first.')
+  if (builtin) return steps(`assize install ${name}`, 'The package comes with Assize.')
+  return steps(`assize install -f . ${name}`, 'Run this in a copy of the project of this site.')
+}
+
+function facts (site, it) {
+  const rows = Object.entries({
+    Version: it.version,
+    Source: sourceList(it),
+    Homepage: it.homepage && address(it.homepage),
+    Licence: it.license,
+    Install: it.program !== null && installation(site.index, it)
+  })
+  return element('dl', { className: 'facts' }, rows.map(([term, value]) => value && [element('dt', {}, term), element('dd', {}, value)]))
 }
 
 function acceptedArchive (site, it) {

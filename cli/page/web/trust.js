@@ -2,7 +2,7 @@
 
 import { age, button, element, fill, list, paragraph, row, section, sentence, table } from './dom.js'
 
-const policyText = policy => typeof policy === 'string' ? policy : JSON.stringify(policy)
+const policyText = policy => typeof policy === 'string' ? policy : JSON.stringify(policy, null, 2)
 
 function parsePolicy (text) {
   try {
@@ -19,7 +19,7 @@ function parseMirror (text) {
 
 export function trustView (site) {
   const field = rows => element('textarea', { rows, wrap: 'off', spellcheck: false, autocapitalize: 'off' })
-  const [roster, policy, mirrors] = [field(4), field(2), field(2)]
+  const [roster, policy, mirrors] = [field(14), field(10), field(4)]
   const status = element('p', { role: 'status' })
   const current = element('div')
   const show = settings => {

@@ -136,7 +136,7 @@ impl Site {
         let packages = evaluation
             .roots
             .iter()
-            .map(|root| index_entry(&store, &evaluation, root, &outputs, &editable));
+            .map(|package| index_entry(&store, &evaluation, package, &outputs, &root, &editable));
         let packages = packages.collect::<Result<Vec<_>, _>>()?;
         let manual = self.read_manual(&packages)?;
 
@@ -166,6 +166,7 @@ impl Site {
             "mirrors": Vec::from_iter(self.mirror.iter().map(url::Url::as_str)),
             "manual": manual.first,
             "group": group_link(context)?.filter(|_| self.policy.is_none()),
+            "builtin": context.machine.group()?.is_none() && context.machine.cache().has_tree_with(&root),
             "offline": Vec::from_iter(manual.files.keys()),
             "packages": packages,
         });

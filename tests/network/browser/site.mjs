@@ -206,6 +206,37 @@ class Visitor {
   }
 }
 
+/** `shout` is downloaded from `host`. `sly` is made from the project's files, and has a script as its homepage. */
+async function facts (host) {
+  const visitor = await Visitor.open(`${origin}/site/`)
+  const { page } = visitor
+  const shown = page.locator('.facts')
+  const links = () => shown.locator('a').evaluateAll(all => all.map(link => link.href))
+  assert.deepEqual(Object.keys(await visitor.verdicts()), ['shout 1.7', 'sly 1.7'])
+  await visitor.sees('Available offline')
+  assert.doesNotMatch(await page.innerText('nav'), /offline/)
+  await visitor.check('versions')
+  await visitor.visit('shout')
+  assert.match(await shown.innerText(), /^Version\s+1\.7\s+Source\s+shout, from http.*Licence\s+<b>MIT<\/b>\s+Install\s+assize install -f \. shout/s)
+  assert.deepEqual(await links(), [`http://${host}/shout.wasm`, 'https://example.org/shout'])
+  const { y, height } = await shown.boundingBox()
+  assert.ok(y + height < 500, 'the facts are on the first screen')
+  await visitor.check('facts')
+  await visitor.visit('sly')
+  assert.match(await shown.innerText(), /in the project of this site.*javascript:alert/s)
+  assert.deepEqual(await links(), [])
+  await visitor.press('Trust')
+  assert.ok((await page.getByRole('textbox', { name: 'Roster' }).boundingBox()).height > 200)
+  await visitor.check('boxes')
+
+  // Earlier releases have written none of these fields.
+  const isNew = key => ['homepage', 'sources', 'sourceCount', 'builtin'].includes(key)
+  server.change = (path, bytes) => path.endsWith('/site.json') ? JSON.stringify(JSON.parse(bytes), (key, value) => isNew(key) ? undefined : value) : bytes
+  const early = await Visitor.open(`${origin}/site/`)
+  await early.visit('shout')
+  assert.match(await early.page.innerText('.facts'), /^Version\s+1\.7\s+Licence/)
+}
+
 /** `site` has all statements. `early` was written before Mallory lied. `node` is the address of a node. */
 async function story (node) {
   const visitor = await Visitor.open(`${origin}/site/`)
@@ -409,6 +440,6 @@ async function rust () {
   console.log(text.match(/Built in [\d.]+ s/)[0])
 }
 
-await { engines, speed, story, catalogue, tour, rust }[scenario](...rest)
+await { engines, speed, facts, story, catalogue, tour, rust }[scenario](...rest)
 if (browser) await browser.close()
 process.exit()
