@@ -5,7 +5,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use node::{document, key::Doubt, machine::is_generated_config, net::peers::PeersFile};
+use node::{
+    attest::internal::{audience, ties::Ties},
+    document,
+    internal::rival_versions,
+    key::Doubt,
+    machine::is_generated_config,
+    net::peers::PeersFile,
+};
 use report::{
     Context,
     exit::{CliError, Code},
@@ -20,6 +27,8 @@ const SECRET_FILE: &str = "attester.secret";
 
 /// File name of the feed in a backup.
 const FEED_FILE: &str = "feed.evidence";
+
+const TIES_FILE: &str = "ties.json";
 
 /// Maximum size of any other file in a backup, in bytes.
 const SETTINGS_BYTES_MAX: u64 = 64 << 20;
@@ -51,6 +60,9 @@ pub(super) fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
         return Ok(output::json("backup", &data)?);
     }
     context.tell(&format!("saved the key, its feed and the settings in `{}`", dir.display()));
+    if audience::logins(context.machine.home()).0.exists() {
+        context.tell("note: the backup also has your logins for mirrors, unencrypted");
+    }
     Ok(())
 }
 
@@ -61,7 +73,11 @@ pub(super) fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
     let store = context.machine.store()?;
     // The key comes last, so that an interrupted restore can be retried.
     import_file(context, &store, &dir.join(FEED_FILE))?;
-    let saved = settings(context).into_iter().filter(|(name, _)| dir.join(name).exists());
+    // The store may have joined another group, which must not be pushed to the backup's mirror.
+    let has_group = context.machine.group_file().path().exists();
+    let saved = settings(context)
+        .into_iter()
+        .filter(|(name, _)| dir.join(name).exists() && !(has_group && *name == TIES_FILE));
     let (kept, new): (Vec<_>, Vec<_>) = saved.partition(|(_, path)| path.exists());
     kept.iter()
         .for_each(|(_, path)| context.tell(&format!("kept the existing `{}`", path.display())));
@@ -94,15 +110,21 @@ pub(super) fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Returns the files that a restored node needs to find its peers and reach the same verdicts. Each
-/// entry pairs a name in the backup with a local path.
-fn settings(context: &Context) -> [(&'static str, PathBuf); 5] {
+/// Returns the files that a restored node needs to find its peers, reach the same verdicts, and keep
+/// its group private and whole. Each entry pairs a name in the backup with a local path.
+fn settings(context: &Context) -> [(&'static str, PathBuf); 9] {
+    let home = context.machine.home();
     let config = Some(context.machine.config_file().to_owned()).filter(|path| path.exists());
     [
         ("trust.json", context.machine.roster().path().into()),
+        // The mark of a private group must arrive before the group.
+        (TIES_FILE, Ties::path(home)),
+        ("logins.json", audience::logins(home).0),
+        ("splits.json", rival_versions::proofs(&context.machine).0),
+        ("signed.json", rival_versions::signed(&context.machine).0),
         ("group.json", context.machine.group_file().path().into()),
-        ("peers.json", PeersFile::new(context.machine.home()).path().into()),
-        ("config.jsonnet", config.unwrap_or_else(|| context.machine.home().join("config.jsonnet"))),
+        ("peers.json", PeersFile::new(home).path().into()),
+        ("config.jsonnet", config.unwrap_or_else(|| home.join("config.jsonnet"))),
         ("node.secret", context.machine.keys().node_path()),
     ]
 }

@@ -8,11 +8,13 @@ use trust::group::{Document, GroupError};
 
 use crate::machine::{Machine, Result};
 
-pub(super) fn proofs(machine: &Machine) -> Records {
+/// Returns the file with the proofs of splits.
+pub fn proofs(machine: &Machine) -> Records {
     Records(machine.home().join("splits.json"))
 }
 
-fn signed(machine: &Machine) -> Records {
+/// Returns the file with the versions that this store has signed.
+pub fn signed(machine: &Machine) -> Records {
     Records(machine.home().join("signed.json"))
 }
 
