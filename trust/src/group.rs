@@ -6,7 +6,7 @@
 
 mod chain;
 mod document;
-mod terms;
+pub(crate) mod terms;
 
 use protocol::{format::Newer, key::AttesterKey, name::Name};
 

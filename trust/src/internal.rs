@@ -4,6 +4,7 @@ pub mod turns;
 
 use protocol::internal::secret::Secret;
 
+pub use crate::group::terms::refused_character;
 use crate::group::{Document, GroupError, Terms};
 
 /// Creates a version without signatures, in the oldest format that can express it.

@@ -15,7 +15,7 @@ use trust::{
     date::Day,
     group::{Document, PackageSet},
     internal::words,
-    policy::{PackagePolicy, Policy},
+    policy::Policy,
 };
 
 use crate::{
@@ -146,27 +146,27 @@ pub fn changes(old: &Document, new: &Document) -> Vec<String> {
 
 /// Lists the parties that could deceive a user of the group.
 pub fn exposure(document: &Document, policy: &Policy) -> Vec<String> {
-    let line = |part: PackagePolicy<'_>| {
-        format!(
-            "  {}: {}",
-            policy::packages(&part),
-            match who_can_fool(&part, &[].into()) {
-                found @ Exposure::Coalition { .. } => policy::exposure(&found),
-                _ => "no other member, because your own build must agree".into(),
-            }
-        )
-    };
-    let first = ["These could deceive you:".into(), format!("  {}", Admins::new(document))];
-    first
-        .into_iter()
-        .chain(policy.package_policies().map(line))
-        .map(|line| escape_line(&line))
-        .collect()
+    let mut lines = vec!["These could deceive you:".into(), format!("  {}", Admins::new(document))];
+    let mut safe = Vec::new();
+    for part in policy.package_policies() {
+        let packages = policy::packages(&part);
+        match who_can_fool(&part, &[].into()) {
+            Exposure::Nobody => safe.push(format!(
+                "For {packages}, your own build must agree, so no other member can deceive you."
+            )),
+            coalition => lines.push(format!("  {packages}: {}", policy::exposure(&coalition))),
+        }
+    }
+    lines.iter().chain(&safe).map(|line| escape_line(line)).collect()
 }
 
 /// Describes the fault of a mirror in one line, with its remedy.
 pub fn fault(fault: &Fault) -> String {
-    let (mut text, _) = CliError::from_error(Code::Failed, fault).summary();
+    let mut text = match &fault.problem {
+        // Without the file's name, the text is the same for each request, and is printed once.
+        node::mirror::Problem::Silent(error) => format!("{fault}: {}", error.brief()),
+        _ => CliError::from_error(Code::Failed, fault).summary().0,
+    };
     text.extend(remedy(fault).map(|remedy| format!("; {remedy}")));
     escape_line(&text)
 }
@@ -242,11 +242,14 @@ pub fn warnings(standing: &Standing) -> Vec<String> {
     let names_in = |state: MemberState| {
         members.iter().filter(move |member| member.state == state).map(|member| member.name)
     };
-    for (state, text) in [
-        (MemberState::Stale, "stale members, whose votes do not count"),
-        (MemberState::Ineligible, "members that can no longer vote"),
+    let (unheard, stale): (Vec<_>, Vec<_>) = names_in(MemberState::Stale).partition(|name| {
+        standing.trust.voters().as_of(name).is_none() && obstacle(standing, name).is_none()
+    });
+    for (names, text) in [
+        (list(unheard), "members whose votes have not arrived yet"),
+        (list(stale), "stale members, whose votes do not count"),
+        (list(names_in(MemberState::Ineligible)), "members that can no longer vote"),
     ] {
-        let names = list(names_in(state));
         lines.extend((!names.is_empty()).then(|| format!("{text}: {names}")));
     }
     for name in names_in(MemberState::Stale) {

@@ -43,8 +43,8 @@ pub(crate) struct Push {
     #[arg(value_name = "DESTINATION")]
     place: PathBuf,
 
-    /// Address at which others read this mirror, for the printed links [default: the group's first
-    /// mirror]
+    /// Address at which others read this mirror, for the printed links [default: the first mirror
+    /// that has the group's document]
     #[arg(long, value_name = "URL")]
     url: Option<Address>,
 

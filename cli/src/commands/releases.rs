@@ -4,7 +4,7 @@ use std::{path::PathBuf, process::ExitCode};
 
 use node::{
     internal::{PackageName, catalogue},
-    machine::Match,
+    machine::{Match, MemberError},
     release::Reference,
 };
 use protocol::plain::escape_line;
@@ -26,6 +26,10 @@ pub(crate) struct Search {
     #[arg(value_name = "WORD")]
     words: Vec<String>,
 
+    /// List only the packages that your group builds
+    #[arg(long)]
+    group: bool,
+
     /// Run without network access
     #[arg(long)]
     offline: bool,
@@ -34,7 +38,18 @@ pub(crate) struct Search {
 impl Search {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = context.call();
-        let found = call.search(&self.words)?;
+        let mut found = call.search(&self.words)?;
+        let group = context.machine.group()?;
+        if self.group {
+            let group = group.as_ref().ok_or(MemberError::NoGroup)?;
+            let matches = found.len();
+            found.retain(|package| is_built_by(group, package) == Some(true));
+            if found.is_empty() && matches > 0 {
+                let message = "your group builds none of the matching packages";
+                return Err(CliError::new(Code::NotFound, message)
+                    .hint("leave out `--group` to see those that you can build yourself"));
+            }
+        }
         if found.is_empty() {
             let words = self.words.join(" ");
             let hint = match catalogue::nearest_package(&call, &words)? {
@@ -44,7 +59,7 @@ impl Search {
             let message = format!("no package matches `{words}`");
             return Err(CliError::new(Code::NotFound, message).hint(hint));
         }
-        print_matches(context, &found, context.machine.group()?)?;
+        print_matches(context, &found, group)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -27,19 +27,29 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Membership {
     pub chain: Chain,
-    /// The mirror in the link that the user has typed.
+    /// The mirror in the link that the user has typed, or its successor on the same host.
     pub address: Option<String>,
 }
 
 impl Membership {
-    /// Forgets the link's mirror if the admins have removed it.
+    /// Forgets the link's mirror if the admins have removed it. Another mirror on the same host takes
+    /// its place, because the user has allowed that host, even in a private network.
     pub fn forget_removed_address(&mut self) {
         let lists = |version: &Document, url: &String| version.terms().mirrors.contains(url);
-        self.address.take_if(|url| {
-            !lists(self.chain.current(), url)
-                && self.chain.versions().iter().any(|version| lists(version, url))
+        let current = self.chain.current();
+        let removed = self.address.take_if(|url| {
+            !lists(current, url) && self.chain.versions().iter().any(|version| lists(version, url))
         });
+        if let Some(removed) = removed {
+            let mut mirrors = current.terms().mirrors.iter();
+            self.address = mirrors.find(|url| origin(url).eq(origin(&removed))).cloned();
+        }
     }
+}
+
+/// Returns the parts of a mirror's address before its path.
+fn origin(url: &str) -> impl Iterator<Item = &str> {
+    url.split('/').take(3)
 }
 
 #[derive(Serialize, Deserialize)]

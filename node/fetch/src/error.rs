@@ -243,9 +243,7 @@ impl FetchError {
             | Self::Transport { .. }
             | Self::Stalled { .. }
             | Self::Truncated { .. }
-            | Self::ClientTimeout { .. } => {
-                Some("run the same command again later; the download continues if the server supports it".into())
-            }
+            | Self::ClientTimeout { .. } => Some(TRY_AGAIN.into()),
             Self::Downgrade { .. } => Some("replace the location with an https URL that leads directly to the file".into()),
             Self::InvalidProxy { variable } => Some(format!("set {variable} to `http://HOST:PORT`, or unset it")),
             Self::NoDebianMirror { .. } => {
@@ -274,6 +272,29 @@ impl FetchError {
             | Self::MissingResult { .. }
             | Self::Index { .. }
             | Self::Disk { .. } => None,
+        }
+    }
+
+    /// Like [`FetchError::hint`], unless the user can only try again.
+    #[doc(hidden)]
+    pub fn remedy(&self) -> Option<String> {
+        self.hint().filter(|hint| hint != TRY_AGAIN)
+    }
+
+    /// Returns the cause in a few words, for a message that names the server already.
+    #[doc(hidden)]
+    pub fn brief(&self) -> String {
+        match self {
+            Self::Status { status, .. } => format!("status {status}"),
+            Self::Stalled { .. } => "timeout".into(),
+            Self::PrivateHost { host, .. } => format!("{host} is in a private network"),
+            Self::Transport { source, .. } => match &**source {
+                error if is_offline(error) => "host not found".into(),
+                ureq::Error::Timeout(_) => "timeout".into(),
+                ureq::Error::Io(error) if is_transient(source) => error.kind().to_string(),
+                error => Chain(error).to_string(),
+            },
+            other => Chain(other).to_string(),
         }
     }
 
@@ -321,6 +342,9 @@ fn combined_hint(attempts: &[(String, FetchError)]) -> Option<String> {
         None => errors.find_map(FetchError::hint),
     }
 }
+
+const TRY_AGAIN: &str =
+    "run the same command again later; the download continues if the server supports it";
 
 const PROXY_LOGIN: &str =
     "the proxy needs a login; set its variable to `http://USER:PASSWORD@HOST:PORT`";

@@ -195,8 +195,6 @@ impl Client {
             Some(proxy) if tunnel(&proxy) => (Some(proxy), None),
             other => (None, other),
         };
-        // A proxy can read a request without TLS.
-        let is_exposed = url.scheme() == "http" && (through.is_some() || forwarder.is_some());
         let create = || self.agent(url, through, forwarder.as_ref());
         let agent = match self.agents.as_ref().and_then(|agents| agents.lock().ok()) {
             Some(mut agents) => match agents.entry(url.origin()) {
@@ -222,7 +220,7 @@ impl Client {
             request = request.header(header::AUTHORIZATION, login);
         } else if let Some((_, login)) = self.login.as_ref().filter(|(to, _)| *to == url.origin()) {
             request = request.header(header::AUTHORIZATION, login);
-        } else if let Some(login) = self.logins.header(url).filter(|_| !is_exposed) {
+        } else if let Some(login) = self.logins.header(url).filter(|_| !self.is_exposed(url)) {
             request = request.header(header::AUTHORIZATION, login);
         }
         for (name, value) in &call.headers {
@@ -233,6 +231,11 @@ impl Client {
             None => request.body(()).map(|request| agent.run(request)),
         };
         response.map_err(|error| failed(error.into()))?.map_err(failed)
+    }
+
+    /// Returns `true` if a proxy can read a request, because it has no TLS.
+    fn is_exposed(&self, url: &Url) -> bool {
+        url.scheme() == "http" && !matches!(self.proxies.choose(url), Ok(None))
     }
 
     fn agent(

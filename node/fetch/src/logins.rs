@@ -7,8 +7,33 @@ use url::Url;
 /// Maximum length of a secret, in bytes.
 pub const SECRET_BYTES_MAX: usize = 4096;
 
+/// The variable with further logins. Each line has an address, a space and a secret.
+pub const VARIABLE: &str = "ASSIZE_LOGINS";
+
 #[derive(Clone, Default)]
-pub struct Logins(BTreeMap<Url, String>);
+pub struct Logins(BTreeMap<Url, Login>);
+
+#[derive(Clone)]
+struct Login {
+    /// The value of `Authorization`.
+    header: String,
+    source: Source,
+}
+
+/// The place from which a secret comes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    Store,
+    Variable,
+}
+
+/// The fate of the login for an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Delivery {
+    Sent(Source),
+    /// A proxy could have read the secret.
+    Withheld,
+}
 
 impl fmt::Debug for Logins {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -19,7 +44,7 @@ impl fmt::Debug for Logins {
 impl Logins {
     /// Adds `USER:PASSWORD` or a token, for an address that ends with `/`. Returns `None` if either
     /// is malformed.
-    pub fn add(&mut self, address: &str, secret: &str) -> Option<()> {
+    pub fn add(&mut self, address: &str, secret: &str, source: Source) -> Option<()> {
         let header = match secret.split_once(':') {
             _ if !(1..=SECRET_BYTES_MAX).contains(&secret.len()) => return None,
             _ if secret.contains(char::is_control) => return None,
@@ -29,7 +54,7 @@ impl Logins {
             }
             None => return None,
         };
-        self.0.insert(address.parse().ok()?, header);
+        self.0.insert(address.parse().ok()?, Login { header, source });
         Some(())
     }
 
@@ -37,12 +62,22 @@ impl Logins {
         self.0.keys()
     }
 
-    /// Returns the value of `Authorization`. The longest address applies.
+    /// Returns the value of `Authorization`.
     pub(crate) fn header(&self, url: &Url) -> Option<&String> {
+        self.find(url.as_str()).map(|login| &login.header)
+    }
+
+    /// Returns the source of the secret that applies to an address.
+    pub fn source(&self, url: &str) -> Option<Source> {
+        self.find(url).map(|login| login.source)
+    }
+
+    /// The longest address applies.
+    fn find(&self, url: &str) -> Option<&Login> {
         self.0
             .iter()
-            .rfind(|(address, _)| url.as_str().starts_with(address.as_str()))
-            .map(|(_, header)| header)
+            .rfind(|(address, _)| url.starts_with(address.as_str()))
+            .map(|(_, login)| login)
     }
 }
 
@@ -57,8 +92,8 @@ mod tests {
     #[test]
     fn secret_stays_below_its_address() {
         let mut logins = Logins::default();
-        logins.add("https://a.example/team/", "token").unwrap();
-        logins.add("https://a.example/team/b/", "b:c").unwrap();
+        logins.add("https://a.example/team/", "token", Source::Store).unwrap();
+        logins.add("https://a.example/team/b/", "b:c", Source::Variable).unwrap();
         let header = |url: &str| logins.header(&url.parse().unwrap()).map(String::as_str);
         assert_eq!(header("https://a.example/team/heads"), Some("Bearer token"));
         assert_eq!(header("https://a.example/team/b/heads"), Some("Basic Yjpj"));
@@ -71,6 +106,6 @@ mod tests {
             assert_eq!(header(other), None, "{other}");
         }
         assert!(!format!("{logins:?}").contains("token"));
-        assert_eq!(logins.add("https://a.example/", "a\r\nb: c"), None);
+        assert_eq!(logins.add("https://a.example/", "a\r\nb: c", Source::Store), None);
     }
 }

@@ -7,20 +7,24 @@ mod feeds;
 mod requests;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     error::Error,
     path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use fetch::{FetchError, Web, internal::logins::Logins};
+use fetch::{
+    FetchError, Web,
+    internal::logins::{Delivery, Logins, Source, VARIABLE},
+};
 use trust::{
     group::{Chain, Document, GroupError},
     limits::GROUP_BYTES_MAX,
 };
+use url::Url;
 
-use self::requests::{Outcome, Pace};
+use self::requests::{Denial, Outcome, Pace};
 pub use self::{excerpts::LightFeeds, feeds::Wanted};
 use crate::{Address, Link, document_path, in_parallel};
 
@@ -53,6 +57,25 @@ pub enum Problem {
     Login,
     #[error("lacks `{0}`, or refuses it (status 403)")]
     Forbidden(String),
+    #[error("has no votes yet")]
+    Empty,
+    #[error("sends a web page instead of `{0}`")]
+    Page(String),
+    /// The mirror sends its visitors to this address, perhaps to sign in.
+    #[error("redirects to the web page {0}")]
+    Redirected(String),
+    /// The mirror has denied a file, and the user has a login for it.
+    #[doc(hidden)]
+    #[error("{0}, {fate}", fate = describe(*.1))]
+    DespiteLogin(Box<Problem>, Delivery),
+}
+
+fn describe(delivery: Delivery) -> String {
+    match delivery {
+        Delivery::Sent(Source::Store) => "although your stored login was sent".into(),
+        Delivery::Sent(Source::Variable) => format!("although the login from {VARIABLE} was sent"),
+        Delivery::Withheld => "and your login passes a proxy only with https".into(),
+    }
 }
 
 impl Problem {
@@ -69,7 +92,13 @@ impl Problem {
         match self {
             Self::Silent(error) => !matches!(**error, FetchError::PrivateHost { .. }),
             Self::Broken(..) | Self::Lagging(_) | Self::Login => true,
-            Self::Missing(_) | Self::Invalid(..) | Self::Forbidden(_) => false,
+            Self::DespiteLogin(problem, _) => problem.may_pass(),
+            Self::Missing(_)
+            | Self::Invalid(..)
+            | Self::Forbidden(_)
+            | Self::Empty
+            | Self::Page(_)
+            | Self::Redirected(_) => false,
         }
     }
 }
@@ -88,8 +117,8 @@ pub struct Mirrors {
     unreached: Mutex<BTreeSet<Address>>,
     /// The mirrors whose fault has outlasted all retries.
     abandoned: Mutex<BTreeSet<Address>>,
-    /// The mirrors that have answered with status 403.
-    forbidding: Mutex<BTreeSet<Address>>,
+    /// The files that count as missing, although their mirror may only have denied them.
+    denials: Mutex<BTreeMap<Url, Denial>>,
     /// Two different versions of the group with the same number.
     split: Mutex<Option<[Document; 2]>>,
     report: Arc<dyn Fn(Fault) + Send + Sync>,
@@ -106,7 +135,7 @@ impl Mirrors {
     pub fn with(mut self, logins: &Logins, copy: Option<&Path>, is_patient: bool) -> Self {
         self.brisk.log_in(logins);
         self.patient.log_in(logins);
-        let url = copy.and_then(|directory| url::Url::from_directory_path(directory).ok());
+        let url = copy.and_then(|directory| Url::from_directory_path(directory).ok());
         lock(&self.answering).extend(url.map(Address));
         Self { is_patient, ..self }
     }
@@ -121,6 +150,18 @@ impl Mirrors {
         let unreached = lock(&self.unreached).clone();
         !unreached.is_empty()
             && lock(&self.answering).iter().all(|mirror| unreached.contains(mirror))
+    }
+
+    /// Returns the first of a version's mirrors that serves it. Reports no fault.
+    pub fn first_with(&self, document: &Document) -> Option<Address> {
+        let answering = lock(&self.answering).clone();
+        let mut listed = document.terms().mirrors.iter().flat_map(|text| text.parse());
+        listed.find(|mirror| {
+            answering.contains(mirror)
+                && self
+                    .document(mirror, document.terms().number, Pace::News)
+                    .is_ok_and(|served| served.id() == document.id())
+        })
     }
 
     /// Returns the two versions for which [`Mirrors::advance`] has failed.
@@ -156,7 +197,7 @@ impl Mirrors {
             answering: all.into(),
             unreached: Mutex::default(),
             abandoned: Mutex::default(),
-            forbidding: Mutex::default(),
+            denials: Mutex::default(),
             split: Mutex::default(),
             report,
         }
@@ -178,10 +219,9 @@ impl Mirrors {
         let problem = match self.document(address, version.number, Pace::Patient) {
             Ok(document) if document.acknowledgement() == *version => return Ok(document),
             Ok(_) => Problem::invalid(&document_path(version.number))("the link has another hash"),
-            Err(Problem::Missing(path)) => self.lacking(address, path),
             Err(problem) => problem,
         };
-        Err(Fault { mirror: address.clone(), problem }.into())
+        Err(self.fault(address, problem).into())
     }
 
     /// Asks every mirror for the next version. Returns `true` if the chain has grown.

@@ -20,6 +20,7 @@ macro_rules! on_each_host {
 }
 
 mod audits;
+mod addresses;
 mod authors;
 mod builders;
 pub(crate) mod club;

@@ -133,6 +133,53 @@ fn login_reaches_only_its_mirror() {
 }
 
 #[test]
+fn refused_login_is_named_with_its_source() {
+    let club =
+        Club::new(Host::nginx(r#"if ($http_authorization != "Bearer new") { return 401; }"#));
+    alone(&club, 1);
+    club.exits(20, "echo old | dave group login $URL; join dave").has("stored login was sent");
+    let expired = r#"export ASSIZE_LOGINS="$URL/alice expired""#;
+    club.exits(20, &format!("{expired}; echo new | dave group login $URL/alice; join dave"))
+        .has("the login in ASSIZE_LOGINS is sent instead")
+        .has("although the login from ASSIZE_LOGINS was sent")
+        .lacks("assize group login");
+    let proxy = format!("unset no_proxy NO_PROXY; export http_proxy=http://{}", club.host.address);
+    club.exits(20, &format!("{proxy}; join dave")).has("only with https").has("NO_PROXY");
+    club.ok("join dave; printf '%04096d\n' 0 | erin group login $URL");
+    club.exits(1, "printf '%04097d' 0 | erin group login $URL").has("longer than 4096 bytes");
+    club.exits(1, r#"ASSIZE_LOGINS="$URL $(printf %04097d 0)" dave search"#)
+        .has("longer than 4096");
+}
+
+#[test]
+fn denial_is_named_even_if_it_concerns_only_archives() {
+    let club = Club::new(Host::nginx(
+        r#"location = /gate { return 200 "<!doctype html><form></form>"; }
+           if (-f $request_filename.403) { return 403; }
+           if (-f $request_filename.gate) { return 302 /gate?session=s3cret; }
+           if (-f $request_filename.page) { return 200 "<!doctype html><form></form>"; }"#,
+    ));
+    alone(&club, 1);
+    club.ok("join dave");
+    for (suffix, text) in [
+        ("403", "or refuses it (status 403)"),
+        ("gate", "redirects to the web page http://"),
+        ("page", "sends a web page instead of"),
+    ] {
+        for files in ["$DEST/alice/$(archive a)", "$DEST/alice/{heads,$(feed alice)}"] {
+            let deny = format!(
+                "find $DEST -name '*.403' -delete -o -name '*.[gp]a[tg]e' -delete; touch {files}.{suffix}"
+            );
+            club.ok(&format!("{deny}; dave fetch a || true"))
+                .has(text)
+                .has("assize group login")
+                .lacks("s3cret");
+            club.ok("dave -q store gc --older-than 0");
+        }
+    }
+}
+
+#[test]
 fn mirror_suits_static_hosts() {
     let club =
         Club::new(Host::nginx("location / { try_files $uri $uri/ /club/alice/index.html; }"));

@@ -84,10 +84,15 @@ fn is_short_set(list: &[impl Ord]) -> bool {
     list.len() <= GROUP_LIST_MAX && BTreeSet::from_iter(list).len() == list.len()
 }
 
+/// Returns the first character that the address of a group's mirror must not have.
+pub fn refused_character(url: &str) -> Option<char> {
+    url.chars().find(|found| !found.is_ascii_alphanumeric() && !"-._~%+:/[]".contains(*found))
+}
+
 fn is_mirror(url: &str) -> bool {
     let rest = url.strip_prefix("https://").or(url.strip_prefix("http://")).unwrap_or_default();
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~%+:/[]".contains(&byte);
-    url.len() <= 512 && rest.ends_with('/') && !rest.starts_with('/') && rest.bytes().all(is_plain)
+    let is_plain = refused_character(rest).is_none();
+    url.len() <= 512 && rest.ends_with('/') && !rest.starts_with('/') && is_plain
 }
 
 impl Terms {

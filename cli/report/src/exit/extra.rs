@@ -43,6 +43,7 @@ impl From<&ExtraError> for CliError {
             ExtraError::NoSource => with(Code::Policy).hint("add `--mirror URL`, `--node TICKET` or `--node self`"),
             ExtraError::NotListening => with(Code::Usage).hint("remove that setting"),
             ExtraError::OpenMirror(_) => with(Code::Usage).hint("let its server demand a login, and run `assize group login URL`"),
+            ExtraError::MirrorCharacter(_, character) => with(Code::Policy).hint(format!("write it as `%{:02X}`", u32::from(*character))),
             ExtraError::PushMayLeak => with(Code::Failed).hint("push only to a mirror that `assize group show` lists"),
             ExtraError::LeavesWhileServing => with(Code::Failed).hint("run `assize node stop` first"),
             ExtraError::NoBill(_) | ExtraError::InactiveTools => with(Code::Failed),

@@ -1,6 +1,7 @@
 //! The exit codes and hints for the errors of groups and mirrors.
 
 use node::{
+    fetch::internal::logins::{Delivery, Source},
     machine::MemberError,
     mirror::{Fault, Problem, PushError},
 };
@@ -111,10 +112,21 @@ impl From<PushError> for CliError {
 pub(crate) fn remedy(fault: &Fault) -> Option<String> {
     let login =
         format!("run `assize group login {}`", node::shell::quote(&fault.mirror.to_string()));
-    match &fault.problem {
-        Problem::Login => Some(login),
-        Problem::Forbidden(_) => Some(format!("if it is private, {login}")),
-        Problem::Silent(error) => error.hint(),
-        _ => None,
-    }
+    Some(match &fault.problem {
+        Problem::Login => login,
+        Problem::Forbidden(_) | Problem::Page(_) | Problem::Redirected(_) => {
+            format!("if it is private, {login}")
+        }
+        Problem::DespiteLogin(_, Delivery::Sent(Source::Store)) => {
+            format!("if that has expired, {login} with a new one")
+        }
+        Problem::DespiteLogin(_, Delivery::Sent(Source::Variable)) => {
+            "if that has expired, renew or unset the variable, which overrides a stored login"
+                .into()
+        }
+        Problem::DespiteLogin(_, Delivery::Withheld) => "add its host to NO_PROXY".into(),
+        Problem::Empty => "its member has not pushed, or the address is wrong".into(),
+        Problem::Silent(error) => error.remedy()?,
+        _ => return None,
+    })
 }

@@ -3,13 +3,19 @@
 use std::io::{self, IsTerminal as _};
 
 use node::{
-    fetch::internal::logins::SECRET_BYTES_MAX, internal::logins, machine::Error, mirror::Address,
+    fetch::internal::logins::{SECRET_BYTES_MAX, VARIABLE},
+    internal::logins,
+    machine::Error,
+    mirror::Address,
 };
 use report::{
     Context,
     exit::{CliError, Code},
     file,
 };
+
+/// Maximum length of the input, which may be UTF-16 with a line end.
+const INPUT_BYTES_MAX: usize = 4 * SECRET_BYTES_MAX;
 
 /// Store the login or the token of a private mirror
 ///
@@ -38,21 +44,27 @@ impl Login {
                 "there is no"
             };
             context.tell(&format!("{verb} login for {address}"));
+            warn_of_variable(context, &address);
             return Ok(());
         }
         let secret = match io::stdin().is_terminal() {
-            true => {
-                platform::terminal::ask_secret("USER:PASSWORD, or a token: ", SECRET_BYTES_MAX)?
-            }
-            false => file::read("-".as_ref(), SECRET_BYTES_MAX as u64)?,
+            true => platform::terminal::ask_secret("USER:PASSWORD, or a token: ", INPUT_BYTES_MAX)?,
+            false => file::read("-".as_ref(), INPUT_BYTES_MAX as u64)?,
         };
         let secret = protocol::text::decode(&secret)
             .map_err(|_| CliError::new(Code::Usage, "the secret is not UTF-8"))?;
         logins::set(&context.machine, &address, Some(secret.trim()))?;
         context.tell(&format!("stored the login for {address}"));
+        warn_of_variable(context, &address);
         if address.to_string().starts_with("http:") {
             context.tell("warning: without https, the network can read it, and it is not sent through a proxy");
         }
         Ok(())
+    }
+}
+
+fn warn_of_variable(context: &Context, address: &Address) {
+    if logins::is_in_variable(&context.machine, address) {
+        context.tell(&format!("warning: while it is set, the login in {VARIABLE} is sent instead"));
     }
 }

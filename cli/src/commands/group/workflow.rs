@@ -93,26 +93,27 @@ impl Workflow {
             ),
         };
         let archives = self.archives.to_possible_value().unwrap_or_default();
-        // A JSON string is valid YAML.
-        let text = include_str!("workflow.yml")
-            .replace("@condition@", condition)
-            .replace("@compilers@", if self.compilers { COMPILERS } else { "" })
-            .replace(
-                "@sparse@",
-                if self.is_standalone { "\n          sparse-checkout: .github" } else { "" },
-            )
-            .replace(
-                "@sources@",
-                if self.is_standalone {
-                    "'source/.github/**'"
-                } else {
-                    "'source/**', '!source/.git/**'"
-                },
-            )
-            .replace("@archives@", archives.get_name())
-            .replace("@member@", &json!(member).to_string())
-            .replace("@install@", &json!(self.install).to_string())
-            .replace("@link@", &json!(link).to_string());
-        Ok(text)
+        let (sparse, sources) = match self.is_standalone {
+            true => ("\n          sparse-checkout: .github", "'source/.github/**'"),
+            false => ("", "'source/**', '!source/.git/**'"),
+        };
+        let values = [
+            ("@condition@", condition),
+            ("@compilers@", if self.compilers { COMPILERS } else { "" }),
+            ("@sparse@", sparse),
+            ("@sources@", sources),
+            ("@archives@", archives.get_name()),
+            // A JSON string is valid YAML.
+            ("@member@", &json!(member).to_string()),
+            ("@install@", &json!(self.install).to_string()),
+            ("@link@", &json!(link).to_string()),
+        ];
+        Ok(fill(include_str!("workflow.yml"), &values))
     }
+}
+
+/// Replaces each marker in a template by its value. A marker inside a value stays.
+fn fill(template: &str, values: &[(&str, &str)]) -> String {
+    let [(marker, value), others @ ..] = values else { return template.into() };
+    Vec::from_iter(template.split(marker).map(|part| fill(part, others))).join(value)
 }

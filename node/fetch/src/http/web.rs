@@ -11,7 +11,10 @@ use ureq::http::{Method, header};
 use url::Url;
 
 use super::{Call, Client, Head, Transfer, retry::Retry};
-use crate::{Config, FetchError, logins::Logins};
+use crate::{
+    Config, FetchError,
+    logins::{Delivery, Logins},
+};
 
 /// Maximum number of idle connections to one server.
 pub(super) const CONNECTIONS_MAX: usize = 10;
@@ -74,6 +77,13 @@ impl Web {
     pub fn log_in(&mut self, logins: &Logins) {
         logins.addresses().for_each(|url| self.client.allow_private_host(url));
         self.client.logins = logins.clone();
+    }
+
+    /// Returns the fate of the login for an address, if there is one.
+    #[doc(hidden)]
+    pub fn login_for(&self, url: &Url) -> Option<Delivery> {
+        let source = self.client.logins.source(url.as_str())?;
+        Some(if self.client.is_exposed(url) { Delivery::Withheld } else { Delivery::Sent(source) })
     }
 
     /// Asks for a part of a file. `u64::MAX` stands for its end. A server may send all of it.
@@ -154,6 +164,12 @@ impl Reply {
     /// Returns `true` if the body is a range of the file.
     pub fn is_partial(&self) -> bool {
         self.head.range_start().is_some_and(|start| start > 0)
+    }
+
+    /// Returns the address to which redirects have led, for display.
+    #[doc(hidden)]
+    pub fn redirection(&self) -> Option<String> {
+        (self.head.url != self.call.url).then(|| super::redacted(&self.head.url))
     }
 
     /// Returns the `ETag`.

@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use protocol::output::Output;
 use store::{AddArchiveError, DiskError, Store};
 
-use super::{Mirrors, Outcome, Pace, Problem};
+use super::{Mirrors, Outcome, Pace, Problem, lock};
 use crate::{Address, FIRST_PART, PART_BYTES, archive_path};
 
 /// The form in which a mirror has an archive.
@@ -46,6 +46,12 @@ impl Mirrors {
                 store.share(None, [&archive.nar])?;
                 return Ok(true);
             }
+        }
+        // Only now does it matter that a mirror may have denied the archive.
+        let path = archive_path(&archive.nar) + Form::Compressed.suffix();
+        let mirrors = lock(&self.answering).clone();
+        for mirror in mirrors.iter().filter(|mirror| self.denial(mirror, &path).is_some()) {
+            self.blame(mirror, Problem::Missing(path.clone()));
         }
         Ok(false)
     }

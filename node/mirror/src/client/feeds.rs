@@ -126,7 +126,7 @@ impl Mirrors {
         for Offer { mirror, heads } in &offers {
             if heads.is_none() && !useful.contains(mirror) && lock(&self.answering).contains(mirror)
             {
-                self.blame(mirror, self.lacking(mirror, HEADS.into()));
+                self.blame(mirror, Problem::Missing(HEADS.into()));
             }
         }
         Ok(())

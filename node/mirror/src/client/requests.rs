@@ -11,7 +11,7 @@ use std::{
 use fetch::FetchError;
 
 use super::{Fault, Mirrors, Problem, TIMEOUT, lock};
-use crate::{Address, read_limited};
+use crate::{Address, HEADS, read_limited};
 
 /// The rate below which a download moves on to the other mirrors, in bytes per second.
 const BRISK_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
@@ -38,6 +38,16 @@ pub(super) enum Outcome {
     Failed(Problem),
 }
 
+/// An answer with which some hosts report a missing file, and others demand a login.
+#[derive(Clone)]
+pub(super) enum Denial {
+    /// The status 403.
+    Forbidden,
+    Page,
+    /// A redirect to the page at this address.
+    Redirected(String),
+}
+
 pub(super) struct Opened {
     pub(super) body: Box<dyn Read>,
     /// `true` if the body is a range of the file.
@@ -54,16 +64,34 @@ impl Mirrors {
         {
             lock(&self.answering).retain(|other| other != mirror);
         }
-        (self.report)(Fault { mirror: mirror.clone(), problem });
+        (self.report)(self.fault(mirror, problem));
     }
 
-    /// Returns the problem of a mirror that lacks a file which it should have.
-    pub(super) fn lacking(&self, mirror: &Address, path: String) -> Problem {
-        if lock(&self.forbidding).contains(mirror) {
-            Problem::Forbidden(path)
-        } else {
-            Problem::Missing(path)
-        }
+    /// Adds what is known about a file that a mirror should have, and about the user's login.
+    pub(super) fn fault(&self, mirror: &Address, problem: Problem) -> Fault {
+        let problem = match problem {
+            Problem::Missing(path) => match self.denial(mirror, &path) {
+                Some(Denial::Forbidden) => Problem::Forbidden(path),
+                Some(Denial::Page) => Problem::Page(path),
+                Some(Denial::Redirected(page)) => Problem::Redirected(page),
+                None if path == HEADS => Problem::Empty,
+                None => Problem::Missing(path),
+            },
+            other => other,
+        };
+        let is_denial = matches!(
+            problem,
+            Problem::Login | Problem::Forbidden(_) | Problem::Page(_) | Problem::Redirected(_)
+        );
+        let problem = match self.brisk.login_for(&mirror.0).filter(|_| is_denial) {
+            Some(delivery) => Problem::DespiteLogin(problem.into(), delivery),
+            None => problem,
+        };
+        Fault { mirror: mirror.clone(), problem }
+    }
+
+    pub(super) fn denial(&self, mirror: &Address, path: &str) -> Option<Denial> {
+        lock(&self.denials).get(&mirror.join(path)).cloned()
     }
 
     pub(super) fn open(
@@ -84,13 +112,15 @@ impl Mirrors {
         let pace = if self.is_patient && pace != Pace::Brisk { Pace::Patient } else { pace };
         let web = if pace == Pace::Patient { &self.patient } else { &self.brisk };
         let offset = part.start;
+        let denied = |denial| {
+            lock(&self.denials).insert(url.clone(), denial);
+            missing()
+        };
         let mut reply = web.get(&url, part).map_err(|error| match error {
             FetchError::Status { status: 401, .. } => Problem::Login,
             // A public bucket answers 403 for a missing file.
-            FetchError::Status { status: status @ (403 | 404 | 410 | 416), .. } => {
-                lock(&self.forbidding).extend((status == 403).then(|| mirror.clone()));
-                missing()
-            }
+            FetchError::Status { status: 403, .. } => denied(Denial::Forbidden),
+            FetchError::Status { status: 404 | 410 | 416, .. } => missing(),
             error => Problem::Silent(error.into()),
         })?;
         match pace {
@@ -102,7 +132,7 @@ impl Mirrors {
         // The middle of a file can look like anything.
         let is_middle = is_partial && offset > 0 || is_later_part(path);
         if !is_middle && is_page(reply.fill_buf().map_err(Problem::invalid(path))?) {
-            return Err(missing());
+            return Err(denied(reply.redirection().map_or(Denial::Page, Denial::Redirected)));
         }
         Ok(Opened { body: Box::new(reply), is_partial })
     }

@@ -30,6 +30,8 @@ pub enum ExtraError {
         "the mirror {0} would publish the private group, because this store has no login for it"
     )]
     OpenMirror(String),
+    #[error("the address of a group's mirror cannot contain `{1}`, as {0} does")]
+    MirrorCharacter(String, char),
     #[error("nothing was pushed, because the group is private, and the destination may be public")]
     PushMayLeak,
     #[error("the running node could make the private group's archives public")]

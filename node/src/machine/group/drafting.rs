@@ -117,6 +117,10 @@ impl Call {
             Some(other) => terms.policy = other.clone(),
             None => {}
         }
+        // In a document, `everyone` would include each user's own builders.
+        if terms.policy["rule"]["of"] == trust::roster::EVERYONE {
+            terms.policy["rule"]["of"] = names(&members);
+        }
         terms.roster = serde_json::from_str(&members.to_json()).map_err(GroupError::Json)?;
         terms.name = changes.name.clone().unwrap_or(terms.name);
         terms.expires = attest::now() + LIFE.as_secs();
@@ -173,6 +177,11 @@ impl Machine {
     ) -> Result<Document> {
         if terms.mirrors.is_empty() && terms.peers.is_empty() {
             return Err(ExtraError::NoSource.into());
+        }
+        for mirror in &terms.mirrors {
+            if let Some(character) = trust::internal::refused_character(mirror) {
+                return Err(ExtraError::MirrorCharacter(mirror.clone(), character).into());
+            }
         }
         let mut secret = current.and_then(trust::internal::secret);
         let is_private = Audience::read(self.home()) != Audience::Everyone;

@@ -43,7 +43,17 @@ pub fn link(call: &Call, document: &Document, first: Option<Address>) -> Result<
     let is_listed = call.machine.is_listed()?;
     let own = status.as_ref().and_then(tickets::from_status);
     let own = own.filter(|own| is_reached || is_listed || tickets::has_public_address(own));
+    let first = if first.is_some() { first } else { serving_mirror(call, document)? };
     Ok(Invitation::new(document, first, tickets::in_group(home, document, own)))
+}
+
+/// Returns the first mirror that has a version. The others get it only with their next push.
+fn serving_mirror(call: &Call, document: &Document) -> Result<Option<Address>> {
+    let Some(mirrors) = call.mirrors().filter(|_| document.terms().mirrors.len() > 1) else {
+        return Ok(None);
+    };
+    let document = document.clone();
+    call.block_on_thread(move || mirrors.first_with(&document))
 }
 
 /// Returns the ticket of this store's node, which need not be running.
