@@ -8,7 +8,7 @@ use std::{env, fs, io, path::Path, process::Command};
 /// The packages directory, relative to this crate.
 const PACKAGES: &str = "../packages";
 
-/// The built-in sets of earlier releases, each as `HASH.nar.zst`.
+/// The built-in sets of earlier releases, each as `HASH.nar.zst`. `order.txt` lists them, oldest first.
 const SETS: &str = "sets";
 
 fn main() -> io::Result<()> {
@@ -54,13 +54,11 @@ fn pack_relocations(out: &Path) -> io::Result<()> {
 fn embed_sets(out: &Path) -> io::Result<()> {
     println!("cargo::rerun-if-changed={SETS}");
     let mut lines = Vec::new();
-    for entry in fs::read_dir(SETS)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        let Some(hash) = name.strip_suffix(".nar.zst") else { continue };
+    for hash in fs::read_to_string(Path::new(SETS).join("order.txt"))?.lines() {
+        let name = format!("{}.nar.zst", hash.trim_start_matches("nar:"));
         fs::write(out.join(&name), fs::read(Path::new(SETS).join(&name))?)?;
-        lines.push(format!("(\"nar:{hash}\", include_bytes!({name:?})),\n"));
+        lines.push(format!("({hash:?}, include_bytes!({name:?})),\n"));
     }
-    lines.sort();
     fs::write(out.join("sets.rs"), format!("&[{}]", lines.concat()))
 }
 

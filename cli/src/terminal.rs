@@ -160,6 +160,13 @@ impl Frontend for Terminal {
 
 impl Console for Terminal {
     fn notice(&self, notice: Notice<'_>) {
+        // A command that mentions a waiting set may have adopted it a moment before.
+        static TOLD: Mutex<BTreeSet<protocol::id::NarHash>> = Mutex::new(BTreeSet::new());
+        if let Notice::SetUpdate(update) = notice
+            && TOLD.lock().is_ok_and(|mut told| !told.insert(update.nar))
+        {
+            return;
+        }
         for Message { weight, text } in notices::describe(&notice) {
             let text = escape_line(&text);
             match weight {

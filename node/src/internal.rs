@@ -15,9 +15,9 @@ pub use crate::{
     machine::{
         build::supply_checks::announce_builds,
         console::Console,
-        error::extra::{ExtraError, Instead},
+        error::extra::{ExtraError, Instead, KnownVersions},
         group::{
-            drafting::{Additions, draft},
+            drafting::{Additions, draft, offer_drafted_set},
             duties::{Duties, Follower, Lookout, Seeded, Seeder, Worked, Worker, node_settings},
             links::{link, own_ticket, plan_invitation},
             member_builds::{GroupWork, build_group},
@@ -50,6 +50,7 @@ export! {
     logins from crate::machine::group;
     namesakes from crate::machine::inspect;
     packages from crate::machine::votes;
+    outdated_pins from crate::machine::install;
     pinning from crate::machine::install;
     producers from crate::machine::votes;
     pushing from crate::machine::group;
@@ -58,8 +59,10 @@ export! {
     subjects from crate::machine::inspect;
     summaries from crate::machine::votes;
     shipped_files from crate::machine::inspect;
+    set_updates from crate;
     tools from crate;
     unpacking from crate::machine::build;
+    updates from crate::machine::group;
     verifying from crate::machine::release;
 }
 

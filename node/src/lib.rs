@@ -25,6 +25,7 @@ pub mod rebuild;
 pub mod release;
 pub mod running;
 pub mod schedule;
+mod set_updates;
 pub mod sets;
 pub mod substitute;
 pub mod supplier;

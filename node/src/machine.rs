@@ -114,7 +114,8 @@ pub struct Paths {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Builtin {
     pub files: Files,
-    /// The hash and the compressed archive of each release's set. Lock files pin these hashes.
+    /// The hash and the compressed archive of each release's set, oldest first. Lock files pin these
+    /// hashes.
     pub released: &'static [(&'static str, &'static [u8])],
 }
 

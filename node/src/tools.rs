@@ -1,45 +1,88 @@
-//! The file in which a project pins its tools. It applies to all directories below its own.
+//! The tools that a project pins. They apply to all directories below that of their files.
+
+pub(crate) mod files;
+mod formats;
+mod merging;
+pub(crate) mod worktrees;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     env, io,
     path::{Path, PathBuf},
 };
 
-use local::document;
-use protocol::{format::Format, id::NarHash, name::Name};
+use mirror::internal::Invitation;
+use protocol::{id::NarHash, name::Name, plain::escape_line};
 use run::internal::projects::generation_name;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
+pub use self::files::Stored;
 use crate::sets::Pin;
 
+/// The file that marks the top of a project. In format 1, it has all pins.
 pub const FILE: &str = "assize-tools.json";
 
-const FORMAT: Format = Format { name: "tools", version: 1 };
+/// The directory beside [`FILE`], with one file for each tool.
+pub const DIRECTORY: &str = "assize-tools";
 
-/// Maximum size of the file, in bytes.
-const FILE_BYTES_MAX: u64 = 256 << 10;
-
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, PartialEq)]
 pub struct Tools {
-    #[serde(skip)]
     pub directory: PathBuf,
-    version: u64,
-    /// The link of the group that builds the set.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub group: Option<String>,
-    pub set: Pin,
     /// The packages, by attribute.
     pub tools: BTreeMap<String, Tool>,
 }
 
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+/// A pinned package. Its JSON has only what determines its commands.
+#[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Tool {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<Name>,
     pub nar: NarHash,
+    #[serde(skip)]
+    pub source: Source,
+}
+
+/// The place from which a tool comes.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Source {
+    pub set: Pin,
+    /// The link of the group that builds the set.
+    pub group: Option<String>,
+    /// `true` if the user has named the version, so that the set may be a very old one.
+    pub is_exact: bool,
+}
+
+/// The different pins of each tool on which the sides of a merge disagree.
+pub type Conflicts = BTreeMap<String, Vec<Tool>>;
+
+/// A reason why a project's pins cannot be used. It travels inside an [`io::Error`].
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Fault {
+    #[error("cannot use `{}`: {}", shown(.path), escape_line(&.cause.to_string()))]
+    Damaged { path: PathBuf, cause: io::Error },
+    #[error("the directory `{}` with the project's pins is missing", shown(.0))]
+    NoDirectory(PathBuf),
+    #[error("`{}` has the markers of a merge conflict", shown(.0))]
+    Unmerged(PathBuf),
+    #[error("the sides of a merge pin different versions or builds of a tool")]
+    Conflicts(Conflicts),
+}
+
+fn shown(path: &Path) -> String {
+    escape_line(&path.to_string_lossy())
+}
+
+impl Fault {
+    pub fn inside(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
+    }
+}
+
+impl From<Fault> for io::Error {
+    fn from(fault: Fault) -> Self {
+        Self::other(fault)
+    }
 }
 
 /// Returns the nearest directory with a file of this name, from the current one upwards.
@@ -51,49 +94,50 @@ pub(crate) fn nearest(name: &str) -> Option<PathBuf> {
         .map(Path::to_owned)
 }
 
+impl Tool {
+    /// Returns `true` if both are the same program, wherever each comes from.
+    pub(crate) fn is_same_build(&self, other: &Self) -> bool {
+        (&self.version, self.nar) == (&other.version, other.nar)
+    }
+
+    /// Returns the version, or else the first few characters of the hash.
+    pub fn short(&self) -> String {
+        let hash = || format!("{:.16}", self.nar.to_string());
+        self.version.as_ref().map_or_else(hash, Name::to_string)
+    }
+}
+
+impl Source {
+    /// Returns the version of the group that the link names.
+    fn link_number(&self) -> Option<u64> {
+        Some(self.group.as_ref()?.parse::<Invitation>().ok()?.version.number)
+    }
+}
+
 impl Tools {
-    pub(crate) fn new(directory: PathBuf, group: Option<String>, set: Pin) -> Self {
-        Self { directory, version: FORMAT.version, group, set, tools: BTreeMap::new() }
-    }
-
-    /// Returns the tools that apply in the current directory.
+    /// Returns the tools that apply in the current directory. Fails during an unfinished merge.
     pub fn find() -> io::Result<Option<Self>> {
-        nearest(FILE).map_or(Ok(None), Self::read)
-    }
-
-    pub(crate) fn read(directory: PathBuf) -> io::Result<Option<Self>> {
-        let path = directory.join(FILE);
-        let read = || {
-            // A checkout can have a symlink to a secret, or to a device that never answers.
-            if path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file()) {
-                return Err(io::Error::other("it is not a regular file"));
-            }
-            let Some(text) = document::read(&path, FILE_BYTES_MAX)? else { return Ok(None) };
-            FORMAT.check_json(&text)?;
-            Ok(Some(Self { directory, ..protocol::json::from_str(&text)? }))
-        };
-        read()
-            .map_err(|error| io::Error::other(format!("cannot use `{}`: {error}", path.display())))
+        Stored::find()?.map(Stored::into_tools).transpose()
     }
 
     pub fn path(&self) -> PathBuf {
         self.directory.join(FILE)
     }
 
-    /// Replaces `old`. Fails if the file has changed since that was read.
-    pub(crate) fn write(&self, old: Option<&Self>) -> io::Result<()> {
-        // Some shared file systems have no locks.
-        let _turn = platform::locks::hold(&self.directory);
-        if Self::read(self.directory.clone())?.as_ref() != old {
-            return Err(io::Error::other(format!(
-                "another command has changed `{FILE}` in the meantime"
-            )));
-        }
-        document::write_source(&self.path(), &(serde_json::to_string_pretty(self)? + "\n"))
-    }
-
     /// Returns the name of the generation that has exactly these tools.
     pub fn generation(&self) -> String {
-        generation_name(&self.directory, &serde_json::json!([self.set.nar, self.tools]).to_string())
+        let sets = Vec::from_iter(self.tools.values().map(|tool| tool.source.set.nar));
+        // With one set, the name is that of format 1, so tools stay active after an upgrade.
+        let pins = match BTreeSet::from_iter(&sets).len() {
+            1 => serde_json::json!([sets[0], self.tools]),
+            _ => serde_json::json!([sets, self.tools]),
+        };
+        generation_name(&self.directory, &pins.to_string())
     }
+}
+
+/// Returns the link to the latest version of a group that any of these tools names.
+fn newest_link<'t>(tools: impl IntoIterator<Item = &'t Tool>) -> Option<&'t String> {
+    let linked = tools.into_iter().map(|tool| &tool.source).filter(|source| source.group.is_some());
+    linked.max_by_key(|source| source.link_number())?.group.as_ref()
 }

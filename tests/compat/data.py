@@ -98,6 +98,8 @@ def publish(place: Place, sets: Path) -> None:
     tree = place.top / "cache/trees" / parse_id(nar, "nar").hex()
     dump = subprocess.check_output([place.assize, "nar", "dump", tree])
     (sets / f"{nar[4:]}.nar.zst").write_bytes(subprocess.check_output(["zstd", "-19"], input=dump))
+    order = sets / "order.txt"
+    order.write_text("".join(f"{line}\n" for line in dict.fromkeys([*order.read_text().split(), nar])))
 
 
 @contextmanager

@@ -6,6 +6,7 @@ mod extra;
 mod group;
 mod machine;
 mod parts;
+mod pins;
 
 use std::{error::Error, fmt, io, path::Path, process::ExitCode};
 

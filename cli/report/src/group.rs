@@ -69,7 +69,9 @@ pub fn facts(document: &Document) -> Vec<String> {
 }
 
 fn set_line(set: &PackageSet) -> String {
-    format!("packages  {} of {}, from {}", set.attributes.len(), set.nar, output::time(set.from))
+    let state = if set.from > node::attest::now() { "waiting until" } else { "since" };
+    let packages = count(set.attributes.len(), "package");
+    format!("packages  {packages} in the set {}, {state} {}", set.nar, output::time(set.from))
 }
 
 fn builds_line(attributes: impl IntoIterator<Item = impl ToString>) -> String {

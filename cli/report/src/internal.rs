@@ -35,6 +35,10 @@ pub mod refusals {
     pub use crate::refusals::*;
 }
 
+pub mod updates {
+    pub use crate::updates::*;
+}
+
 /// Like [`group::describe`], with the builders' standings, and a link that also has the nodes
 /// which the store has found.
 pub fn describe_group(

@@ -34,6 +34,7 @@ mod refusals;
 pub mod releases;
 mod standings;
 pub mod statements;
+mod updates;
 pub mod verdict;
 
 pub use context::Context;

@@ -95,6 +95,9 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
             "ignoring the `{tool}` in `{}` until you run `assize use`",
             file.display()
         )),
+        Notice::DroppedTool(tool) => {
+            warning(format!("`{tool}` stays as it is pinned, because the current set lacks it"))
+        }
         Notice::AskingForAdvisories(address) => {
             note(format!("sending the names and versions of the components to {address}"))
         }
@@ -126,6 +129,9 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::FalseIndex { key, name } => {
             let voter = name.map_or(key.to_string(), ToString::to_string);
             warning(format!("{voter} has signed a false index, so their whole feed is used"))
+        }
+        Notice::SetUpdate(update) => {
+            return crate::updates::describe(update).into_iter().map(note).collect();
         }
         Notice::UselessDelay => {
             warning("the delay has no effect, because no new package set is waiting")

@@ -14,7 +14,7 @@ use std::{
 
 use node::{
     control::NodeClient,
-    internal::{self, GroupWork, rival_versions},
+    internal::{self, GroupWork, rival_versions, updates},
     machine::{GroupBuild, MemberError},
     shell::quote,
 };
@@ -24,6 +24,7 @@ use report::{
     Context,
     exit::{CliError, Code},
     file, group,
+    internal::updates::{describe, side_effects},
     output::{self, Line},
 };
 use serde_json::json;
@@ -42,7 +43,7 @@ use crate::args::parse_duration;
 #[derive(clap::Subcommand, Debug)]
 #[command(after_help = examples!("assize group show"))]
 pub(crate) enum GroupCommand {
-    /// Show the document, who could deceive you, and the state of each member and mirror
+    /// Show the document, who could deceive you, the state of each member and mirror, and a waiting set
     #[command(after_help = examples!("assize group show", "assize group show --json"))]
     Show {
         /// Run without network access
@@ -173,14 +174,18 @@ fn show(context: &Context) -> Result<(), CliError> {
         });
         return Err(lines.fold(error.into(), CliError::detail));
     }
-    if context.json {
-        return join::print_json(context);
-    }
     let standing = call.standing(&store)?.ok_or(MemberError::NoGroup)?;
+    let waiting = updates::waiting(&call, &standing.document)?;
+    if context.json {
+        let mut group = join::to_json(context)?;
+        group["waiting"] = json!(waiting);
+        return Ok(output::json("group", &group)?);
+    }
     let link = join::link(context, &standing.document)?;
     let builders = report::internal::standings::read(&call)?;
-    let lines =
+    let mut lines =
         report::internal::describe_group(&standing, &call.compiled_policy()?, &link, &builders);
+    lines.extend(waiting.iter().flat_map(describe).map(Line::new));
     Ok(lines.iter().try_for_each(Line::print_data)?)
 }
 
@@ -190,8 +195,17 @@ fn review_draft(
     document: &Document,
     yes: bool,
 ) -> Result<(), CliError> {
-    let lines =
+    let mut lines =
         previous.map_or_else(|| group::facts(document), |old| group::changes(old, document));
+    for update in updates::review(&context.call(), previous, document)? {
+        lines.extend(describe(&update));
+        lines.extend(update.sources.is_none().then(|| {
+            "warning: you cannot see what you sign; the author of the draft can publish its set with \
+             `assize push DESTINATION` or `assize node start`"
+                .into()
+        }));
+    }
+    lines.extend(previous.iter().flat_map(|old| side_effects(old, document)));
     if rival_versions::has_signed_rival(&context.machine, document)? {
         // Even `--quiet` does not hide this.
         output::tell(

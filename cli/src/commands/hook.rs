@@ -11,14 +11,14 @@ use std::{
 use node::{
     internal::{
         pinning::{self, Changes},
-        tools::Tools,
+        tools::{Stored, Tools},
     },
     machine::BuildOptions,
     run::internal::projects,
     shell::{find_command, quote, search_path},
 };
 use protocol::plain::escape_line;
-use report::{Context, exit::CliError, output};
+use report::{Context, exit::CliError, internal::updates::package, output};
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq)]
 enum Shell {
@@ -74,6 +74,8 @@ fn step(context: &Context, seen: &str) -> Result<(), CliError> {
     };
     // This comes first, so that a failed or interrupted download is not repeated at each prompt.
     output::say(&state)?;
+    let top = found.iter().flatten().next().map(|tools| tools.directory.clone());
+    let is_unpinned = found.is_none();
     let bin = match found {
         Some(Ok(tools)) if let Some(bin) = pinning::active(&context.machine, &tools) => Some(bin),
         Some(tools) if state != seen => catch_up(context, tools).unwrap_or_else(|error| {
@@ -85,6 +87,9 @@ fn step(context: &Context, seen: &str) -> Result<(), CliError> {
     let old = search_path();
     let (active, others): (Vec<_>, Vec<_>) =
         old.into_iter().partition(|directory| projects::is_bin(directory));
+    if bin.is_some() || is_unpinned {
+        active.iter().for_each(|old| tell_lost(context, old, bin.as_deref(), top.as_deref()));
+    }
     // A shell's settings may have put other directories before an inherited entry.
     if active != bin.as_slice() || bin.is_some() && state != seen {
         let path = env::join_paths(bin.into_iter().chain(others)).map_err(io::Error::other)?;
@@ -93,18 +98,38 @@ fn step(context: &Context, seen: &str) -> Result<(), CliError> {
     Ok(())
 }
 
+/// Names the commands that leave the PATH although the user stays in their project. Any program can
+/// change the pins, and a native command of the same name would then run without a sandbox.
+fn tell_lost(context: &Context, old: &Path, new: Option<&Path>, top: Option<&Path>) {
+    let Some(here) = env::current_dir().ok().filter(|_| Some(old) != new) else { return };
+    let mut inside =
+        here.ancestors().take_while(|above| top.is_none_or(|top| above.starts_with(top)));
+    if !inside.any(|directory| projects::is_bin_of(old, directory)) {
+        return;
+    }
+    let commands = old.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name());
+    for command in commands.filter(|command| new.is_none_or(|new| !new.join(command).exists())) {
+        let text = format!("assize: `{}` is no longer pinned here", command.display());
+        context.tell(&escape_line(&text));
+    }
+}
+
 /// Gets changed tools, if the user has approved the project and it asks for nothing new.
 fn catch_up(context: &Context, tools: io::Result<Tools>) -> Result<Option<PathBuf>, CliError> {
-    let machine = &context.machine;
     let tools = tools?;
     let call = context.call();
-    if !machine.profile()?.approved(&tools.directory)?.is_empty()
-        && pinning::is_trusted(&call, &tools)?
-    {
-        let plan = pinning::plan(&call, Some(tools.clone()), &Changes::default())?;
+    // A merge that has begun in the meantime is not for the hook to finish.
+    let stored =
+        Stored::find()?.filter(|stored| stored.clone().into_tools().is_ok_and(|own| own == tools));
+    if stored.is_some() && pinning::is_trusted(&call, &tools)? {
+        let plan = pinning::plan(&call, stored, &Changes::default())?;
         if plan.requests.is_empty() {
             let applied = pinning::apply(&call, plan, &BuildOptions::default())?;
-            return Ok(pinning::active(machine, &applied));
+            applied
+                .moved
+                .iter()
+                .for_each(|tool| context.tell(&format!("assize: {}", package(tool))));
+            return Ok(pinning::active(&context.machine, &applied.tools));
         }
     }
     context.tell(&escape_line(&format!(

@@ -114,6 +114,7 @@ impl Upgrade {
         let plan = call.plan_upgrade(&self.names)?;
         let options = self.installing.approve(context, &plan)?;
         print_switch(context, &call.install(plan, &options)?)?;
+        node::internal::updates::tell_waiting(&call)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -46,8 +46,11 @@ impl Join {
         } else {
             context.call().plan_join(read_document(self.group.as_ref())?, None)?
         };
-        let terms = plan.document().terms().clone();
+        let (old, new) = (context.machine.group()?, plan.document().clone());
+        let terms = new.terms();
         apply(context, plan, self.yes)?;
+        old.iter().flat_map(|old| group::changes(old, &new)).for_each(|line| context.tell(&line));
+        node::internal::updates::tell(&context.call(), old.as_ref(), &new)?;
         match context.json {
             true => print_json(context)?,
             false => output::say(&format!("joined {}, version {}", terms.name, terms.number))?,
@@ -67,10 +70,14 @@ pub(super) fn link(context: &Context, group: &Document) -> Result<Invitation, Er
 
 /// Prints the state of the store's group.
 pub(super) fn print_json(context: &Context) -> Result<(), CliError> {
+    Ok(output::json("group", &to_json(context)?)?)
+}
+
+pub(super) fn to_json(context: &Context) -> Result<serde_json::Value, CliError> {
     let standing =
         context.call().standing(&context.machine.store()?)?.ok_or(MemberError::NoGroup)?;
     let link = link(context, &standing.document)?;
-    Ok(output::json("group", &report::internal::group_json(&standing, &link))?)
+    Ok(report::internal::group_json(&standing, &link))
 }
 
 /// Prints the command with which others join a group.

@@ -1,21 +1,28 @@
-//! `assize outdated`: lists the installed programs that have a newer build.
+//! `assize outdated`: lists the installed programs and the pinned tools that have a newer build.
 
 use std::process::ExitCode;
 
+use node::{
+    internal::{outdated_pins, tools::Tools, updates},
+    machine::Error,
+};
 use protocol::{name::Name, plain::escape_line};
 use report::{
     Context,
     exit::{CliError, Code},
+    internal::updates::step,
     output,
 };
+use serde::Serialize;
 
-/// List the installed programs that `assize upgrade` would change
+/// List what `assize upgrade` and `assize use --update` would change
 ///
-/// Builds nothing. Exits with 1 if a program could not be checked.
+/// Checks the installed programs and the project's pinned tools, and shows a package set that is
+/// waiting. Builds nothing. Exits with 1 if a program could not be checked.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize outdated", "assize outdated --json"))]
 pub(crate) struct Outdated {
-    /// Commands to check [default: all]
+    /// Commands or pinned tools to check [default: all]
     #[arg(value_name = "NAME")]
     names: Vec<Name>,
 
@@ -24,22 +31,48 @@ pub(crate) struct Outdated {
     offline: bool,
 }
 
+/// An installed program or a pinned tool. The versions are equal if only its build has changed.
+#[derive(Serialize)]
+struct Row {
+    name: String,
+    installed: Option<String>,
+    current: Option<String>,
+    pinned: bool,
+}
+
 impl Outdated {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let (found, is_complete) = context.call().outdated(&self.names)?;
-        if context.json {
-            output::json("outdated", &found)?;
-        } else if found.is_empty() && is_complete {
-            context.tell("all programs are up to date");
-        }
-        for program in found.iter().filter(|_| !context.json) {
-            let change = match (&program.installed, &program.current) {
-                (Some(old), Some(new)) if old.as_str() != new => format!("{old} → {new}"),
-                (_, Some(new)) => format!("{new}, another build"),
-                (_, None) => "another build".into(),
-            };
-            output::say(&format!("{}  {}", program.name, escape_line(&change)))?;
-        }
+        let call = context.call();
+        let installed = context.machine.profile()?.programs()?;
+        let pins = self.selected_pins();
+        let is_pinned =
+            |name: &Name| pins.iter().flatten().any(|pins| pins.tools.contains_key(name.as_str()));
+        let mut names = self.names.clone();
+        names.retain(|name| installed.contains_key(name) || !is_pinned(name));
+        let (programs, is_complete) = match names.is_empty() && !self.names.is_empty() {
+            true => (Vec::new(), true),
+            false => call.outdated(&names)?,
+        };
+        let mut rows = Vec::from_iter(programs.into_iter().map(|program| Row {
+            name: program.name.to_string(),
+            installed: program.installed.map(|version| version.to_string()),
+            current: program.current,
+            pinned: false,
+        }));
+        let checked = pins.and_then(|pins| {
+            let found = pins.map(|pins| outdated_pins::find(&call, &pins)).transpose()?;
+            rows.extend(found.into_iter().flatten().map(|tool| Row {
+                name: tool.name,
+                installed: tool.before,
+                current: tool.after,
+                pinned: true,
+            }));
+            Ok(())
+        });
+        print(context, &rows, is_complete && checked.is_ok())?;
+        // The programs have been checked, whatever the sources of the group say now.
+        let _ = call.latest_group();
+        updates::tell_waiting(&call)?;
         if !is_complete {
             let hint = match context.machine.group()? {
                 Some(_) => {
@@ -51,6 +84,42 @@ impl Outdated {
                 CliError::new(Code::Failed, "some programs could not be checked").hint(hint)
             );
         }
-        Ok(ExitCode::SUCCESS)
+        checked.map(|()| ExitCode::SUCCESS).map_err(|error| match error {
+            Error::Interrupted => error.into(),
+            error => {
+                let mut error =
+                    CliError::from(error).detail("the project's pins could not be checked");
+                error.code = Code::Failed;
+                error
+            }
+        })
     }
+
+    /// Returns the project's pins, or those of them that the user has named.
+    fn selected_pins(&self) -> Result<Option<Tools>, Error> {
+        let mut pins = Tools::find()?;
+        if let Some(pins) = pins.as_mut().filter(|_| !self.names.is_empty()) {
+            pins.tools.retain(|tool, _| self.names.iter().any(|name| name.as_str() == tool));
+        }
+        Ok(pins)
+    }
+}
+
+fn print(context: &Context, rows: &[Row], is_complete: bool) -> Result<(), CliError> {
+    if context.json {
+        return Ok(output::json("outdated", &rows)?);
+    }
+    if rows.is_empty() && is_complete {
+        context.tell("all programs are up to date");
+    }
+    for Row { name, installed, current, pinned } in rows {
+        let change = step(installed.as_deref(), current.as_deref());
+        let mark = if *pinned { "  (pinned)" } else { "" };
+        output::say(&format!("{}  {change}{mark}", escape_line(name)))?;
+    }
+    if rows.iter().any(|row| row.pinned) {
+        let advice = "run `assize use --update NAME` to move a pinned tool, or `assize use --update` to move all";
+        context.tell(&output::hint(advice));
+    }
+    Ok(())
 }

@@ -13,7 +13,7 @@ use node::{
     eval::Mode,
     internal::{
         pinning::{self, Changes},
-        tools::Tools,
+        tools::Stored,
     },
     machine::InstallPlan,
     shell::search_path,
@@ -71,7 +71,8 @@ impl Shell {
         let machine = &context.machine;
         let project = self.project.get();
         let is_default = self.attributes.is_empty();
-        let tools = if project.is_named() { None } else { Tools::find()? };
+        let stored = if project.is_named() { None } else { Stored::find()? };
+        let tools = stored.clone().map(Stored::into_tools).transpose()?;
         let tools = tools.filter(|tools| {
             is_default || self.attributes.iter().any(|name| tools.tools.contains_key(name))
         });
@@ -89,7 +90,7 @@ impl Shell {
         self.attributes.retain(|attribute| !tools.tools.contains_key(attribute));
         let Some(bin) = pinning::active(machine, &tools) else {
             let (_, bin) =
-                super::tools::get(context, Some(tools), &Changes::default(), &self.installing)?;
+                super::tools::get(context, stored, &Changes::default(), &self.installing)?;
             return Ok(Some(bin));
         };
         pinning::check_dissent(

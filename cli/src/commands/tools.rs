@@ -4,8 +4,9 @@ use std::{path::PathBuf, process::ExitCode};
 
 use node::{
     internal::{
-        pinning::{self, Changes},
-        tools::{FILE, Tools},
+        pinning::{self, Applied, Changes},
+        tools::{FILE, Stored},
+        updates,
     },
     mirror::internal::Invitation,
 };
@@ -13,22 +14,24 @@ use protocol::plain::escape_line;
 use report::{
     Context,
     exit::{CliError, Code},
+    internal::updates::package,
     output,
 };
 use serde_json::json;
 
 use super::{hook, join};
-use crate::installation::InstallArgs;
+use crate::{confirm::can_ask, installation::InstallArgs};
 
 /// Pin tools for a project, or get those that it has pinned
 ///
-/// Writes `assize-tools.json` at the top of the Git checkout, or else here. The packages come from
-/// your group, or else from the built-in set. Without arguments, shows what the file asks for, and
-/// gets the tools if you agree. `assize hook` or `assize shell` puts them on the PATH.
+/// Writes `assize-tools.json` and the directory `assize-tools` at the top of the Git checkout, or
+/// else here. The packages come from your group, or else from the built-in set. Without arguments,
+/// shows what the project asks for, and gets the tools if you agree. Also finishes a merge of the
+/// pins. `assize hook` or `assize shell` puts the tools on the PATH.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize use numbers.numbers"))]
 pub(crate) struct Use {
-    /// Packages to add
+    /// Packages to add, or NAME@VERSION for a version from the current set or an earlier one
     #[arg(value_name = "ATTR")]
     add: Vec<String>,
 
@@ -36,7 +39,7 @@ pub(crate) struct Use {
     #[arg(long, value_name = "NAME", num_args = 1..)]
     remove: Vec<String>,
 
-    /// Move all tools to the newest package set
+    /// Move the named tools to the current package set, or all tools if none of them is pinned
     #[arg(long)]
     update: bool,
 
@@ -65,76 +68,91 @@ impl Use {
                 .hint("name the tools to pin, as in `assize use jq`"));
             }
             Some(old) if self.forget => {
-                context
-                    .machine
-                    .profile()?
-                    .forget_projects(|directory| directory == old.directory)?;
+                pinning::forget(&context.machine, &old.tools.directory)?;
                 context.tell("the project's tools are no longer active");
                 return Ok(ExitCode::SUCCESS);
             }
             // The news may have a dissent. Tools that were accepted do not depend on it.
             _ => _ = context.call().latest_group(),
         }
-        let (tools, bin) = get(context, old.clone(), &changes, &self.installing)?;
+        let (Applied { tools, moved, written, .. }, bin) =
+            get(context, old, &changes, &self.installing)?;
         if context.json {
-            output::json(
-                "tools",
-                &json!({ "file": tools.path().to_string_lossy(), "path": bin.to_string_lossy(), "tools": tools.tools }),
-            )?;
+            let file = tools.path();
+            let data = json!({ "file": file.to_string_lossy(), "path": bin.to_string_lossy(), "tools": tools.tools, "moved": moved });
+            output::json("tools", &data)?;
         } else if self.path {
             output::say(&bin.to_string_lossy())?;
         } else {
             for (name, tool) in &tools.tools {
-                let version = tool
-                    .version
-                    .as_ref()
-                    .map_or_else(|| format!("{:.16}", tool.nar.to_string()), ToString::to_string);
-                output::say(&format!("{}  {version}", escape_line(name)))?;
+                output::say(&format!("{}  {}", escape_line(name), tool.short()))?;
             }
-            if old.as_ref() != Some(&tools) {
-                context.tell(&escape_line(&format!(
-                    "wrote `{}`; add it to your next commit",
-                    tools.path().display()
-                )));
+            moved.iter().for_each(|tool| context.tell(&format!("changed {}", package(tool))));
+            if self.update && moved.is_empty() && changes.add.is_empty() {
+                context.tell("no tool has a newer build in the current set");
             }
+            tell_written(context, &written);
             hook::advice().iter().for_each(|advice| context.tell(&output::hint(advice)));
         }
+        if self.update {
+            updates::tell_waiting(&context.call())?;
+        }
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn tell_written(context: &Context, written: &[PathBuf]) {
+    let paths = Vec::from_iter(written.iter().map(|path| format!("`{}`", path.display())));
+    if !paths.is_empty() {
+        let text = format!("wrote the pins; add {} to your next commit", paths.join(" and "));
+        context.tell(&escape_line(&text));
     }
 }
 
 /// Asks for what is new, and returns the tools with the directory of their commands.
 pub(super) fn get(
     context: &Context,
-    old: Option<Tools>,
+    old: Option<Stored>,
     changes: &Changes,
     installing: &InstallArgs,
-) -> Result<(Tools, PathBuf), CliError> {
+) -> Result<(Applied, PathBuf), CliError> {
     let machine = &context.machine;
-    let wanted = old.as_ref().filter(|tools| pinning::active(machine, tools).is_none());
-    if let Some(link) = wanted.and_then(|tools| tools.group.as_ref())
+    let wanted = old.as_ref().filter(|old| pinning::active(machine, &old.tools).is_none());
+    if let Some(link) = wanted.and_then(Stored::link)
         && machine.group()?.is_none()
     {
-        let link: Invitation = link.parse()?;
-        // Even the request needs consent, because the address may be in the user's own network.
-        join::review(
-            context,
-            installing.yes,
-            "the project's tools come from a group",
-            &Vec::from_iter(
-                link.addresses().iter().map(|address| format!("asking {address} about the group")),
-            ),
-        )?;
-        join::apply(context, join::plan_link(context, &link)?, installing.yes)?;
+        join_group(context, &link.parse()?, installing.yes)?;
     }
     let call = context.call();
     let plan = pinning::plan(&call, old, changes)?;
     if !plan.requests.is_empty() {
         let lines = Vec::from_iter(plan.requests.iter().map(|request| escape_line(request)));
-        join::review(context, installing.yes, "the project's tools need your consent", &lines)?;
+        join::review(context, installing.yes, "the project's tools need your consent", &lines)
+            .map_err(with_effect(context, "allow this whenever you are in the project"))?;
     }
-    let tools = pinning::apply(&call, plan, &installing.building.options())?;
-    let bin = pinning::active(machine, &tools)
+    let applied = pinning::apply(&call, plan, &installing.building.options())?;
+    let bin = pinning::active(machine, &applied.tools)
         .ok_or_else(|| CliError::new(Code::Failed, "another command has removed the tools"))?;
-    Ok((tools, bin))
+    Ok((applied, bin))
+}
+
+fn join_group(context: &Context, link: &Invitation, yes: bool) -> Result<(), CliError> {
+    let addresses = link.addresses().into_iter();
+    let lines = Vec::from_iter(
+        addresses
+            .map(|address| escape_line(&format!("the group's document is read from {address}"))),
+    );
+    // Even the request needs consent, because the address may be in the user's own network.
+    let request = "the project's tools come from a group that you have not joined";
+    join::review(context, yes, request, &lines).map_err(with_effect(
+        context,
+        "join that group, trust it with all your packages, and get the tools; at a terminal, you can review each step",
+    ))?;
+    join::apply(context, join::plan_link(context, link)?, yes)
+}
+
+/// Says what `--yes` would agree to, if the user could not be asked.
+fn with_effect(context: &Context, effect: &str) -> impl Fn(CliError) -> CliError {
+    let hint = (!can_ask(context.json)).then(|| format!("add `--yes` to {effect}"));
+    move |error| hint.iter().fold(error, CliError::hint)
 }

@@ -2,7 +2,9 @@
 
 mod candidates;
 mod installing;
+pub(crate) mod outdated_pins;
 pub(crate) mod pinning;
 pub(crate) mod planning;
 pub(crate) mod programs;
 pub(crate) mod saved_bills;
+pub(crate) mod tool_sets;

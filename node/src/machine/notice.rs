@@ -7,8 +7,8 @@ use fetch::FetchError;
 use protocol::{id::ActionId, key::AttesterKey, name::Name};
 use trust::verdict::Verdict;
 
-use super::{Error, inspect::namesakes::Namesake};
-use crate::realise::RealiseError;
+use super::Error;
+use crate::{namesake::Namesake, realise::RealiseError, set_updates::SetUpdate};
 
 /// Something that the user should know, and that does not make an operation fail. All texts may
 /// come from other people.
@@ -81,6 +81,8 @@ pub enum Notice<'n> {
         tool: &'n str,
         file: &'n Path,
     },
+    /// The current set lacks a tool that the project pins.
+    DroppedTool(&'n str),
     /// The components of packages are about to be sent to this address.
     AskingForAdvisories(&'n str),
     UpgradeNotChecked {
@@ -105,6 +107,8 @@ pub enum Notice<'n> {
         key: &'n AttesterKey,
         name: Option<&'n Name>,
     },
+    /// The group has a new package set, which may still be waiting.
+    SetUpdate(&'n SetUpdate),
     /// A draft has a delay, but no new package set.
     UselessDelay,
     /// A draft makes a private group public through this mirror.

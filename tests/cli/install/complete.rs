@@ -75,7 +75,7 @@ fn pins_leave_the_shell_of_an_inner_project() {
 fn pins_apply_below_their_file_however_it_is_saved() {
     let sandbox = Sandbox::new(ASSIZE);
     sandbox.ok(["use", "numbers.numbers"]);
-    let resave = r"sed -i -e 's/$/\r/' -e '1s/^/\xef\xbb\xbf/' assize-tools.json";
+    let resave = r"sed -i -e 's/$/\r/' -e '1s/^/\xef\xbb\xbf/' assize-tools.json assize-tools/*";
     assert_eq!(
         sandbox.script(&format!(
             "{resave}; assize store gc; mkdir a; cd a; assize shell -- numbers cubes"
@@ -87,7 +87,7 @@ fn pins_apply_below_their_file_however_it_is_saved() {
         sandbox.script("cd ..; assize install numbers.numbers >&2; assize allow numbers"),
         ""
     );
-    sandbox.write("assize-tools.json", r#"{ "version": 2 }"#).fails(
+    sandbox.write("assize-tools.json", r#"{ "version": 3 }"#).fails(
         &["use"],
         1,
         &["assize-tools.json", "newer"],

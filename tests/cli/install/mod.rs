@@ -2,6 +2,7 @@
 
 mod access;
 mod complete;
+mod pins;
 mod refusals;
 
 use std::{env, fs, path::Path, thread, time::Instant};

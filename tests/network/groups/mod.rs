@@ -22,6 +22,7 @@ macro_rules! on_each_host {
 mod audits;
 mod addresses;
 mod authors;
+mod branches;
 mod builders;
 pub(crate) mod club;
 mod documents;
@@ -32,4 +33,5 @@ pub(crate) mod servers;
 mod threats;
 mod tools;
 mod upkeep;
+mod versions;
 mod web;

@@ -22,7 +22,7 @@ fn clone_gets_the_pinned_version_after_consent() {
     let club = team();
     club.ok(NEWER);
     let requests = club.host.log("access.log");
-    club.exits(1, "cd clone/src; erin use").has("--yes");
+    club.exits(1, "cd clone/src; erin use").has("add `--yes` to join that group");
     club.exits(1, "cd clone/src; erin shell -- app");
     assert_eq!(club.host.log("access.log"), requests);
     club.exits(
@@ -33,7 +33,7 @@ fn clone_gets_the_pinned_version_after_consent() {
     .has("bob: agrees")
     .lacks("built");
     club.exits(1, "cd clone; dave use").has("`app` becomes a command");
-    club.exits(102, "cd clone; sed -i 's/\"1.0\"/\"2.0\"/' assize-tools.json; erin use")
+    club.exits(102, "cd clone; sed -i 's/\"1.0\"/\"2.0\"/' assize-tools/app.json; erin use")
         .has("gives 1.0");
     club.ok("cd clone; erin use --update").has("app  2.0");
     club.ok("cd clone/src; erin list").has("this project pins app;");
@@ -71,11 +71,9 @@ fn hooks_activate_only_what_was_approved() {
             .has("set: 127")
             .has("clone: 127")
             .has("run `assize use`");
-        club.ok(&format!(
-            "{NEWER}; cd clone; bob use --update --yes; cp assize-tools.json ../work"
-        ));
+        club.ok(&format!("{NEWER}; cd clone; bob use --update --yes; cp -r assize-tools* ../work"));
         visit("work").has("work: 42").lacks("assize use");
-        club.ok("cd clone; bob use greedy --yes; cp assize-tools.json ../work");
+        club.ok("cd clone; bob use greedy --yes; cp -r assize-tools* ../work");
         visit("work").has("work: 127").has("run `assize use`");
         club.exits(1, "cd work; dave use").has("SECRET").lacks("`app`");
     }

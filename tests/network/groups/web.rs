@@ -124,7 +124,7 @@ fn login_reaches_only_its_mirror() {
         .has("assize group login")
         .lacks("s3cret");
     club.ok(r"printf '\xef\xbb\xbfdave:s3cret\r\n' | dave group login $(cat link); join dave; dave use app; dave group show; dave push copy
-        grep -rl s3cret dave copy assize-tools.json | xargs stat -c '%n %a' | diff - <(echo dave/logins.json 600)").lacks("s3cret").lacks("built");
+        grep -rl s3cret dave copy assize-tools* | xargs stat -c '%n %a' | diff - <(echo dave/logins.json 600)").lacks("s3cret").lacks("built");
     club.ok(r#"export ASSIZE_LOGINS="$URL t0ken"; join erin; erin fetch a"#).lacks("t0ken");
     club.exits(1, "ASSIZE_LOGINS=t0ken erin fetch a").has("line 1").lacks("t0ken");
     club.ok("dave group login $URL/alice --remove; dave search").has("needs a login");

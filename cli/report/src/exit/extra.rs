@@ -1,7 +1,7 @@
 //! The exit codes and hints for [`ExtraError`].
 
 use node::{
-    internal::{ExtraError, Instead, tools::FILE},
+    internal::{ExtraError, Instead},
     mirror::internal::InvitationError,
     shell::quote,
 };
@@ -54,9 +54,10 @@ impl From<&ExtraError> for CliError {
             ExtraError::PartialHash(_) => with(Code::NotFound).hint("use the whole hash"),
             ExtraError::Declined => with(Code::Failed),
             ExtraError::NotPinned(_) => with(Code::NotFound).hint("run `assize use` to list the tools"),
-            ExtraError::OtherTool { .. } => with(Code::HashMismatch).hint(format!(
-                "if `{FILE}` was edited or merged, restore it or run `assize use --update`; otherwise, run `assize audit list`"
-            )),
+            ExtraError::NoVersion { name, version, known } => super::pins::no_version(with(Code::NotFound), name, version, known),
+            ExtraError::OtherTool { name, .. } => with(Code::HashMismatch).hint(escape_line(&format!(
+                "if the pins were edited or merged, restore them or run `assize use --update {}`; otherwise, run `assize audit list`", quote(name)
+            ))),
             ExtraError::OtherGroup => with(Code::Failed).hint("a store joins one group; set ASSIZE_HOME to another directory for this project"),
         }
     }

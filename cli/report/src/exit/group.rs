@@ -65,7 +65,7 @@ impl From<MemberError> for CliError {
                 .hint("ask an admin from `assize group show` to sign; if the document removes you as an admin, join the group first"),
             MemberError::Unknown { .. } => with(Code::NotFound).hint("run `assize group show`"),
             MemberError::NoQuorum(_) => with(Code::Pending)
-                .hint(format!("run `assize group show` to see each member's last signature, and compare that with your clock; {BUILD_ANYWAY}")),
+                .hint(format!("run `assize group show` to see whose votes are missing: a new member must build and publish first, and the others must have signed recently by your clock; {BUILD_ANYWAY}")),
             MemberError::PartialFeed(_) => {
                 with(Code::Unreachable).hint("run `assize group show` to check the mirrors")
             }

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use node::{
-    internal::{self, Additions},
+    internal::{self, Additions, pushing},
     machine::{Changes, Member, Project},
     mirror::Address,
 };
@@ -14,7 +14,7 @@ use trust::group::Document;
 
 use crate::{
     args::{Ignored, parse_duration},
-    commands::trust::key_or_ticket,
+    commands::{push::Push, trust::key_or_ticket},
 };
 
 const DELAY: Duration = Duration::from_hours(3 * 24);
@@ -128,9 +128,34 @@ pub(super) fn member(text: &str) -> Result<Member, String> {
     })
 }
 
+/// Brings the new set of a draft to the other admins, who review it before they sign.
+fn publish_set(context: &Context) -> Result<(), CliError> {
+    let Some(group) = context.machine.group()? else { return Ok(()) };
+    // The draft is valid even if this fails.
+    let pushed = pushing::remembered(&context.machine)?
+        .filter(|place| Push::to(place.clone()).write(context).is_ok());
+    match (pushed, super::publishing_step(context, &group)) {
+        (Some(place), _) => context.tell(&output::plain(&format!(
+            "pushed the new package set to `{}`, so that the other admins can review it",
+            place.display()
+        ))),
+        (None, Some(step)) => {
+            context.tell(&format!(
+                "run {step}, so that the other admins can review the new package set"
+            ));
+        }
+        (None, None) => {}
+    }
+    Ok(())
+}
+
 impl Draft {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        output::raw(self.document(context)?.to_string().as_bytes())?;
+        let document = self.document(context)?;
+        output::raw(document.to_string().as_bytes())?;
+        if internal::offer_drafted_set(&context.machine, &document)? {
+            publish_set(context)?;
+        }
         context.tell("save the draft, and let the admins run `assize group sign FILE`");
         Ok(())
     }

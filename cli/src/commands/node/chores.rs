@@ -283,7 +283,9 @@ impl Background {
 impl Console for Background {
     fn notice(&self, notice: Notice<'_>) {
         for message in notices::describe(&notice) {
-            if !matches!(message.weight, Weight::Note) {
+            if let Notice::SetUpdate(_) = notice {
+                self.write("groupChanged", &message.text);
+            } else if !matches!(message.weight, Weight::Note) {
                 self.warn_once(&message.text);
             }
         }

@@ -37,6 +37,12 @@ pub fn is_bin(path: &Path) -> bool {
     matches!(parts[..], ["bin", generation, "profile"] if owner(generation).is_some())
 }
 
+/// Returns `true` if a directory of commands is from a generation of this project.
+pub fn is_bin_of(path: &Path, project: &Path) -> bool {
+    let generation = path.parent().and_then(|generation| generation.file_name()?.to_str());
+    generation.and_then(owner) == Some(&id(project))
+}
+
 #[doc(hidden)]
 impl Profile {
     /// Makes [`Profile::allow`] and [`Profile::allowed`] apply to the project of this generation.
@@ -92,6 +98,12 @@ impl Profile {
                 program.from.file.as_deref() == Some(set) && self.archive(program).is_ok()
             })
             .collect())
+    }
+
+    /// Returns the programs of the generation that a project has got last.
+    pub fn last_programs(&self, project: &Path) -> Result<Programs, ProfileError> {
+        let last = self.project_generations(project)?.pop();
+        Ok(last.map(|(generation, _)| generation.programs).unwrap_or_default())
     }
 
     /// Creates a generation of a project. The caller must have the store open.

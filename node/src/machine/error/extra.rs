@@ -44,7 +44,9 @@ pub enum ExtraError {
     Declined,
     #[error("the project does not pin `{}`", escape_line(.0))]
     NotPinned(String),
-    #[error("the project pins `{name}` as {pinned}, but its package set gives {found}")]
+    #[error("`{}` is not available in version {}", escape_line(.name), escape_line(.version))]
+    NoVersion { name: String, version: String, known: KnownVersions },
+    #[error("the project pins `{}` as {pinned}, but its package set gives {found}", escape_line(.name))]
     OtherTool { name: String, pinned: String, found: String },
     #[error("the project's tools come from a group that this store has not joined")]
     OtherGroup,
@@ -75,6 +77,18 @@ pub enum Instead {
     Newer,
     /// A directory of that name has a build file.
     Project,
+}
+
+/// The versions that the sets of a group, or the built-in sets, have of a package.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct KnownVersions {
+    /// The versions that can be pinned, from the newest set to the oldest.
+    pub versions: Vec<String>,
+    /// The version that only a waiting set has, and the time from which that set applies.
+    pub waiting: Option<(String, u64)>,
+    /// `true` if some sets could not be read.
+    pub is_partial: bool,
 }
 
 impl ExtraError {

@@ -16,7 +16,7 @@ use crate::{
     machine::{
         Call, Event, Reach, Result,
         error::extra::ExtraError,
-        group::{logins, nodes::NodesAsked, rival_versions},
+        group::{logins, nodes::NodesAsked, rival_versions, updates},
         notice::Notice,
         purpose::Feeds,
     },
@@ -135,6 +135,7 @@ impl Call {
     /// Runs a round of requests, and adopts the new versions of the group that it brings.
     pub(super) fn contact_sources(&self, store: &Arc<Store>, timeouts: Timeouts) -> Result<()> {
         let mut temporary = None;
+        let mut replaced = None;
         let contact = loop {
             let group = self.machine.group_file().read()?;
             let typed = match (&self.request.author, &group) {
@@ -164,11 +165,16 @@ impl Call {
                 break contact;
             }
             self.machine.adopt(&chain)?;
+            replaced.get_or_insert_with(|| group.chain.current().clone());
         };
         let light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
         *lock(&self.request.contact) = Some(Contact { at: Instant::now(), light, ..contact });
         if let Some(standing) = self.standing(store)? {
             self.machine.notify(Event::Standing(&standing));
+            // This comes last, because the sets are downloaded from the sources of this round.
+            if let Some(replaced) = &replaced {
+                updates::tell(self, Some(replaced), &standing.document)?;
+            }
         }
         Ok(())
     }

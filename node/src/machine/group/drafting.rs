@@ -69,6 +69,20 @@ pub fn draft(call: &Call, changes: &Changes, additions: &Additions) -> Result<Do
     call.draft(changes, additions)
 }
 
+/// Lets pushes write the new set of a draft, so that further admins can review it before they sign.
+/// Returns `false` if nobody needs that, or if a mirror could publish the set of a private group.
+pub fn offer_drafted_set(machine: &Machine, draft: &Document) -> Result<bool> {
+    let Some(current) = machine.group()? else { return Ok(false) };
+    let nar = draft.packages(u64::MAX).nar;
+    let is_offered = [&current, draft].iter().any(|version| version.terms().admins.len() > 1)
+        && current.terms().packages.iter().all(|set| set.nar != nar)
+        && trust::internal::secret(&current) == trust::internal::secret(draft);
+    if is_offered {
+        machine.offer_archives(&*machine.store()?, [nar])?;
+    }
+    Ok(is_offered)
+}
+
 impl Call {
     /// Returns the next version of the store's group, or else version 1 of a new group. Shares a
     /// new package set.

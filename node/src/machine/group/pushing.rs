@@ -213,6 +213,8 @@ impl Call {
                 .map_err(|error| MemberError::Set(error.into()))?;
             nars.insert(set.nar);
         }
+        // Projects may have pinned the earlier sets, so a new mirror needs those too.
+        nars.extend(self.known_sets()?);
         nars.extend(self.machine.offered());
         // Users can compare the results of a disputed step only if each side supplies its own.
         for action in store.disputed_actions()? {

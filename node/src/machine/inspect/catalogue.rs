@@ -47,7 +47,7 @@ fn declared_access<'d, D: serde::Deserializer<'d>>(from: D) -> Result<Access, D:
 
 impl Call {
     /// Returns the entries of a set, or nothing if it has no valid index.
-    fn index(&self, project: &Project) -> Result<BTreeMap<String, Entry>> {
+    pub(crate) fn index(&self, project: &Project) -> Result<BTreeMap<String, Entry>> {
         match self.without_builds().evaluate(project, Some(INDEX), Mode::Json) {
             Err(Error::Eval(_) | Error::Project(ProjectError::NotFetched(_))) => Ok([].into()),
             found => {

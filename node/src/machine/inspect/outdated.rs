@@ -5,7 +5,7 @@ use run::profile::{Installed, ProfileError};
 use serde::Serialize;
 
 use crate::machine::{
-    Call, Error, Event, Result, Supply,
+    Call, Error, Event, Project, Result, Supply,
     package_name::PackageName,
     release::by_name::{OpenedRelease, open_release},
 };
@@ -19,17 +19,16 @@ pub struct Outdated {
 }
 
 /// The package that an upgrade would install.
-struct Current {
-    version: Option<String>,
+pub(crate) struct Current {
+    pub(crate) version: Option<String>,
     /// `None` if the package has to be built.
     output: Option<NarHash>,
 }
 
 impl Current {
-    fn differs_from(&self, program: &Installed) -> bool {
-        let installed = program.version.as_ref().map(Name::as_str);
-        installed.is_some() && installed != self.version.as_deref()
-            || self.output != Some(program.nar)
+    pub(crate) fn differs_from(&self, version: Option<&Name>, nar: NarHash) -> bool {
+        version.is_some() && version.map(Name::as_str) != self.version.as_deref()
+            || self.output != Some(nar)
     }
 }
 
@@ -45,11 +44,15 @@ impl Call {
         let mut is_complete = true;
         for (name, program) in programs {
             match self.current(&program) {
-                Ok(Some(current)) if current.differs_from(&program) => found.push(Outdated {
-                    name,
-                    installed: program.version,
-                    current: current.version,
-                }),
+                Ok(Some(current))
+                    if current.differs_from(program.version.as_ref(), program.nar) =>
+                {
+                    found.push(Outdated {
+                        name,
+                        installed: program.version,
+                        current: current.version,
+                    })
+                }
                 Ok(_) => {}
                 Err(Error::Interrupted) => return Err(Error::Interrupted),
                 Err(cause) => {
@@ -71,12 +74,16 @@ impl Call {
             let version = Some(found.release().version.to_string());
             return Ok(Some(Current { version, output: Some(found.package()?.output.nar) }));
         }
-        let (entry, supply) = self.describe(&(&program.from).into(), &program.from.attribute)?;
+        self.current_package(&(&program.from).into(), &program.from.attribute).map(Some)
+    }
+
+    pub(crate) fn current_package(&self, project: &Project, attribute: &str) -> Result<Current> {
+        let (entry, supply) = self.describe(project, attribute)?;
         let output = match supply {
             Supply::Store { nar } | Supply::Download { nar, .. } => Some(nar),
             Supply::Build { .. } => None,
             Supply::Refused { reason } => return Err(std::io::Error::other(reason).into()),
         };
-        Ok(Some(Current { version: entry.version, output }))
+        Ok(Current { version: entry.version, output })
     }
 }

@@ -1,7 +1,11 @@
 //! Pins the tools of a project, and makes their generation. Between the plan and its application, the
 //! user approves what is new. A generation then needs neither votes nor a network.
 
-use std::{collections::BTreeSet, env, io, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env, io,
+    path::{Path, PathBuf},
+};
 
 use eval::Mode;
 use platform::{paths::Real as _, shell::find_command};
@@ -10,29 +14,46 @@ use run::profile::{CURRENT, Installed, Programs};
 use crate::{
     machine::{
         BuildOptions, Call, InstallPlan, Machine, Project, Result, error::extra::ExtraError,
-        group::links, notice::Notice, project::evaluation::roots,
+        install::tool_sets::ToolSets, notice::Notice, project::evaluation::roots,
     },
-    release::PROJECT,
-    sets::{self, Origin, Pin},
-    tools::{Tool, Tools, nearest},
+    set_updates::{ChangeKind, PackageChange, Versions, compare_versions},
+    tools::{Fault, Source, Stored, Tool, Tools, files, nearest, worktrees},
 };
 
 /// The changes to the pins that the user has asked for.
 #[derive(Default)]
 pub struct Changes {
+    /// The tools, each as `NAME` or as `NAME@VERSION`.
     pub add: Vec<String>,
     pub remove: Vec<String>,
-    /// `true` to take the newest set.
+    /// `true` to take the tools in `add` from the current set. If none of them is pinned yet, all
+    /// tools move there.
     pub update: bool,
+}
+
+impl Changes {
+    /// Returns the version that the user has asked for, if any, for each tool in `add`.
+    fn named(&self) -> BTreeMap<&str, Option<&str>> {
+        let split = self.add.iter().map(|text| match text.rsplit_once('@') {
+            // A quoted attribute may contain that character.
+            Some((name, version)) if !name.is_empty() && !version.contains('"') => {
+                (name, Some(version))
+            }
+            _ => (text.as_str(), None),
+        });
+        split.collect()
+    }
 }
 
 /// The new pins with their packages, before anything is downloaded or written.
 pub struct Plan {
     /// The requests that the user has not approved yet, each as a line.
     pub requests: BTreeSet<String>,
-    old: Option<Tools>,
+    old: Option<Stored>,
     /// The pins that stay.
     tools: Tools,
+    /// The source of each tool, including those whose builds are not known yet.
+    sources: BTreeMap<String, Source>,
     /// The programs that an earlier generation of the project has.
     kept: Programs,
     install: InstallPlan,
@@ -40,49 +61,60 @@ pub struct Plan {
     approved: BTreeSet<String>,
 }
 
+/// The result of [`apply`].
+#[non_exhaustive]
+pub struct Applied {
+    pub tools: Tools,
+    /// The tools that have another version or build than before.
+    pub moved: Vec<PackageChange>,
+    /// The paths that belong into the next commit.
+    pub written: Vec<PathBuf>,
+}
+
 /// Returns the current Git checkout, unless it contains the user's home directory.
 fn own_checkout() -> Option<PathBuf> {
     nearest(".git").filter(|top| env::home_dir().is_none_or(|home| !home.starts_with(top)))
 }
 
-/// Returns the tools to change. A checkout gets its own file, even if a directory above it has one.
-pub fn find(changes: &Changes) -> io::Result<Option<Tools>> {
+/// Returns the pins to change. A checkout gets its own, even if a directory above it has some.
+pub fn find(changes: &Changes) -> io::Result<Option<Stored>> {
     let checkout = own_checkout().filter(|_| !changes.add.is_empty());
-    Ok(Tools::find()?.filter(|tools| checkout.is_none_or(|top| tools.directory.starts_with(top))))
+    let is_own = |old: &Stored| checkout.is_none_or(|top| old.tools.directory.starts_with(top));
+    Ok(Stored::find()?.filter(is_own))
 }
 
-pub fn plan(call: &Call, old: Option<Tools>, changes: &Changes) -> Result<Plan> {
-    let mut wanted =
-        BTreeSet::from_iter(old.iter().flat_map(|old| old.tools.keys()).chain(&changes.add));
-    if let Some(name) = changes.remove.iter().find(|name| !wanted.remove(name)) {
-        return Err(ExtraError::NotPinned(name.clone()).into());
-    }
+pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan> {
+    let pinned = old.iter().flat_map(Stored::all).map(|tool| tool.source.clone());
+    let sets = ToolSets::new(call, pinned.collect())?;
     let mut tools = match &old {
-        Some(old) if !changes.update => old.clone(),
-        old => newest(call, old.as_ref())?,
+        Some(old) => old.tools.clone(),
+        None => Tools {
+            directory: own_checkout().map_or_else(env::current_dir, Ok)?.real()?,
+            tools: BTreeMap::new(),
+        },
     };
-    tools.tools.retain(|name, _| wanted.contains(name));
-    let tree = match call.pinned_set(&set_name(), &tools.set) {
-        Err(_) if is_of_other_group(&call.machine, &tools)? => {
-            return Err(ExtraError::OtherGroup.into());
-        }
-        tree => tree?.path,
-    };
-    let set = if sets::is_source_tree(&tree) { tree.join(PROJECT) } else { tree };
-    let profile = call.machine.profile()?;
-    let mut kept = profile.earlier_programs(&tools.directory, &set)?;
-    kept.retain(|_, program| {
-        tools.tools.get(&program.from.attribute) == Some(&pin(program))
-            && wanted.remove(&program.from.attribute)
-    });
-    let is_known = is_known(&call.machine, &tools.set)?;
-    let install = call.plan_tools(&set, wanted, is_known, &kept)?;
+    let sources = choose_sources(call, &sets, old.as_ref(), changes, &mut tools)?;
+    let kept = kept_programs(call, &sets, &tools)?;
 
     let mut requests = BTreeSet::new();
+    let mut install = InstallPlan::default();
+    let mut missing = Vec::from_iter(
+        sources
+            .iter()
+            .filter(|(name, _)| kept.values().all(|program| program.from.attribute != **name)),
+    );
+    while let Some(&(_, source)) = missing.first() {
+        let names = missing.extract_if(.., |(_, other)| other.set.nar == source.set.nar);
+        let root = sets.directory(source)?;
+        let request = sets.request(&source.set)?;
+        let names = names.map(|(name, _)| name);
+        call.plan_tools(&mut install, &root, names, request.is_none(), &kept)?;
+        requests.extend(request);
+    }
+
     let mut approved = BTreeSet::new();
-    requests.extend((!is_known).then(|| unknown_set_request(&tools.set)));
     for ((name, access), from) in install.commands().zip(install.selections()) {
-        let is_typed = changes.add.contains(&from.attribute)
+        let is_typed = changes.named().contains_key(from.attribute.as_str())
             && (from.attribute == name.as_str() || find_command(name.as_str()).is_none());
         let command = format!("`{name}` becomes a command, from the package {:?}", from.attribute);
         if is_typed {
@@ -92,35 +124,140 @@ pub fn plan(call: &Call, old: Option<Tools>, changes: &Changes) -> Result<Plan> 
         }
         requests.extend(access.iter().map(|permission| format!("`{name}` may {permission}")));
     }
-    let requests = &requests - &profile.approved(&tools.directory)?;
-    Ok(Plan { approved: &approved | &requests, requests, old, tools, kept, install })
+    let requests = &requests - &approvals(&call.machine, &tools.directory)?;
+    Ok(Plan { approved: &approved | &requests, requests, old, tools, sources, kept, install })
+}
+
+/// Returns the source of each tool that the project will pin. Leaves in `tools` those that stay.
+fn choose_sources(
+    call: &Call,
+    sets: &ToolSets<'_>,
+    old: Option<&Stored>,
+    changes: &Changes,
+    tools: &mut Tools,
+) -> Result<BTreeMap<String, Source>> {
+    let conflicts = old.map(|old| old.conflicts.clone()).unwrap_or_default();
+    let named = changes.named();
+    let mut names = BTreeSet::from_iter(tools.tools.keys().chain(conflicts.keys()).cloned());
+    let moves_all = changes.update && named.keys().all(|name| !names.contains(*name));
+    names.extend(named.keys().map(ToString::to_string));
+    if let Some(name) = changes.remove.iter().find(|name| !names.remove(*name)) {
+        return Err(ExtraError::NotPinned(name.clone()).into());
+    }
+    tools.tools.retain(|name, _| names.contains(name));
+    let mut sources = BTreeMap::new();
+    for name in names {
+        let source = match (named.get(name.as_str()), tools.tools.get_mut(&name)) {
+            (Some(Some(version)), _) => sets.with_version(&name, version)?,
+            (Some(None), _) if changes.update => sets.current()?,
+            (None, Some(tool)) if moves_all && !sets.has(&sets.current()?, &name)? => {
+                call.machine.tell(Notice::DroppedTool(&name));
+                tool.source = sets.with_current_link(&tool.source)?;
+                sources.insert(name, tool.source.clone());
+                continue;
+            }
+            _ if moves_all => sets.current()?,
+            (_, Some(tool)) => {
+                sources.insert(name, tool.source.clone());
+                continue;
+            }
+            // The error lists all conflicts, because one command must settle them together.
+            _ if conflicts.contains_key(&name) => {
+                return Err(io::Error::from(Fault::Conflicts(conflicts)).into());
+            }
+            _ => sets.for_new_tool(&name)?,
+        };
+        tools.tools.remove(&name);
+        sources.insert(name, source);
+    }
+    Ok(sources)
+}
+
+/// Returns the programs of `tools` that the project has already got, in any of its worktrees.
+fn kept_programs(call: &Call, sets: &ToolSets<'_>, tools: &Tools) -> Result<Programs> {
+    let profile = call.machine.profile()?;
+    let projects = worktrees::counterparts(&tools.directory);
+    let sources = tools.tools.values().map(|tool| (tool.source.set.nar, &tool.source));
+    let mut kept = Programs::new();
+    for (nar, source) in BTreeMap::from_iter(sources) {
+        let root = sets.directory(source)?;
+        for project in &projects {
+            let earlier = profile.earlier_programs(project, &root)?;
+            kept.extend(earlier.into_iter().filter(|(_, program)| {
+                tools.tools.get(&program.from.attribute).is_some_and(|tool| {
+                    tool.source.set.nar == nar && *tool == pin(program, &tool.source)
+                })
+            }));
+        }
+    }
+    Ok(kept)
 }
 
 /// Gets the programs, grants the requests, and writes the pins if they have changed.
-pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Tools> {
-    let Plan { old, mut tools, kept, install, approved, .. } = plan;
+pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Applied> {
+    let Plan { old, mut tools, sources, kept, install, approved, .. } = plan;
     let (_store, mut programs) = call.build_programs(install, options)?;
-    for (name, program) in &programs {
-        let found = pin(program);
-        let pinned = tools.tools.entry(program.from.attribute.clone()).or_insert(found.clone());
+    for program in programs.values() {
+        let name = &program.from.attribute;
+        let found = pin(program, &sources[name]);
+        let pinned = tools.tools.entry(name.clone()).or_insert(found.clone());
         if *pinned != found {
             let [pinned, found] = [pinned, &found].map(|tool| match &tool.version {
                 Some(version) => format!("{version} ({})", tool.nar),
                 None => tool.nar.to_string(),
             });
-            return Err(ExtraError::OtherTool { name: name.to_string(), pinned, found }.into());
+            return Err(ExtraError::OtherTool { name: name.clone(), pinned, found }.into());
         }
     }
     check_dissent(call, kept.values());
     programs.extend(kept);
     let profile = call.machine.profile()?;
+    let is_stored =
+        old.clone().and_then(|old| old.into_tools().ok()).is_some_and(|old| old == tools);
+    let before = match &old {
+        Some(old) if !is_stored => old.tools.tools.clone(),
+        // A colleague has changed the pins, or this is another branch.
+        Some(_) if active(&call.machine, &tools).is_none() => {
+            let last = profile.last_programs(&tools.directory)?.into_values();
+            let pins = last.filter_map(|program| {
+                let tool = pin(&program, sources.get(&program.from.attribute)?);
+                Some((program.from.attribute, tool))
+            });
+            pins.collect()
+        }
+        _ => BTreeMap::new(),
+    };
     profile.approve(&tools.directory, approved)?;
     profile.keep(&tools.directory, &tools.generation(), programs)?;
     profile.remember_cache(call.machine.cache().directory());
-    if old.as_ref() != Some(&tools) {
-        tools.write(old.as_ref())?;
+    let written = if is_stored { Vec::new() } else { files::write(&tools, old.as_ref())? };
+    Ok(Applied { moved: moved_tools(&before, &tools.tools), tools, written })
+}
+
+fn moved_tools(old: &BTreeMap<String, Tool>, new: &BTreeMap<String, Tool>) -> Vec<PackageChange> {
+    let [before, after]: [Versions; 2] = [old, new].map(|tools| {
+        let versions = tools.values().map(|tool| tool.version.as_ref().map(ToString::to_string));
+        tools.keys().cloned().zip(versions).collect()
+    });
+    let mut changes = compare_versions(&before, &after, |name| old[name].nar != new[name].nar);
+    changes.retain(|package| package.change == ChangeKind::Changed);
+    changes
+}
+
+/// Returns the requests that the user has approved for a project, in any of its worktrees.
+fn approvals(machine: &Machine, project: &Path) -> Result<BTreeSet<String>> {
+    let profile = machine.profile()?;
+    let mut all = BTreeSet::new();
+    for counterpart in worktrees::counterparts(project) {
+        all.extend(profile.approved(&counterpart)?);
     }
-    Ok(tools)
+    Ok(all)
+}
+
+/// Withdraws the approval of a project in all its worktrees, and removes their commands.
+pub fn forget(machine: &Machine, project: &Path) -> Result<()> {
+    let all = worktrees::counterparts(project);
+    Ok(machine.profile()?.forget_projects(|directory| all.iter().any(|own| own == directory))?)
 }
 
 /// Returns the directory of the commands, if the user has approved these tools and has them.
@@ -175,65 +312,25 @@ pub fn check_dissent<'p>(call: &Call, programs: impl IntoIterator<Item = &'p Ins
     }
 }
 
-/// Returns `true` if the set may be downloaded and evaluated without a question.
+/// Returns `true` if the user has approved the project, and its sets may be downloaded and evaluated
+/// without a question.
 pub fn is_trusted(call: &Call, tools: &Tools) -> Result<bool> {
+    let approved = approvals(&call.machine, &tools.directory)?;
+    if approved.is_empty() {
+        return Ok(false);
+    }
     // A colleague may have pinned a set that this store has not heard of yet.
     let _ = call.latest_group();
-    Ok(is_known(&call.machine, &tools.set)?
-        || call
-            .machine
-            .profile()?
-            .approved(&tools.directory)?
-            .contains(&unknown_set_request(&tools.set)))
-}
-
-/// Returns the request to approve a set that the user does not trust yet.
-fn unknown_set_request(set: &Pin) -> String {
-    format!("the packages are {}, which neither this Assize nor your group lists", set.nar)
-}
-
-fn pin(program: &Installed) -> Tool {
-    Tool { version: program.version.clone(), nar: program.nar }
-}
-
-fn set_name() -> protocol::name::Name {
-    "tools".parse().expect("the name is valid")
-}
-
-fn is_of_other_group(machine: &Machine, tools: &Tools) -> Result<bool> {
-    Ok(tools.group.is_some()
-        && !machine.group()?.is_some_and(|group| tools.set.origin.is_of(&group)))
-}
-
-/// Returns a file without tools, for the set of the group or else for the built-in one.
-fn newest(call: &Call, old: Option<&Tools>) -> Result<Tools> {
-    let directory = match old {
-        Some(old) if is_of_other_group(&call.machine, old)? => {
-            return Err(ExtraError::OtherGroup.into());
+    let sets = ToolSets::new(call, Vec::new())?;
+    let pinned = tools.tools.values().map(|tool| (tool.source.set.nar, &tool.source.set));
+    for set in BTreeMap::from_iter(pinned).into_values() {
+        if sets.request(set)?.is_some_and(|request| !approved.contains(&request)) {
+            return Ok(false);
         }
-        Some(old) => old.directory.clone(),
-        None => own_checkout().map_or_else(env::current_dir, Ok)?.real()?,
-    };
-    let group = call.latest_group()?;
-    let set =
-        call.pin_newest(&set_name(), &group.as_ref().map_or(Origin::Builtin, Origin::of_group))?;
-    Ok(Tools::new(directory, current_link(call)?, set))
+    }
+    Ok(true)
 }
 
-/// Returns the group's link for a file of pins, which may be more public than the group.
-fn current_link(call: &Call) -> Result<Option<String>> {
-    let Some(group) = call.machine.group()? else { return Ok(None) };
-    Ok(Some(links::link(call, &group, None)?.without_secret().to_string()))
-}
-
-/// Returns `true` for a set that the user trusts anyway. A file can claim any origin for a hash.
-fn is_known(machine: &Machine, set: &Pin) -> Result<bool> {
-    let group = machine.group_file().read()?;
-    let mut listed = group
-        .iter()
-        .flat_map(|membership| membership.chain.versions())
-        .flat_map(|version| &version.terms().packages);
-    Ok(listed.any(|known| known.nar == set.nar)
-        || machine.builtin.released_set(&set.nar).is_some()
-        || machine.builtin_set()?.archive.nar == set.nar)
+fn pin(program: &Installed, source: &Source) -> Tool {
+    Tool { version: program.version.clone(), nar: program.nar, source: source.clone() }
 }

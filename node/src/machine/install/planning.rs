@@ -146,15 +146,15 @@ impl Call {
         Ok(())
     }
 
-    /// Plans packages of a pinned set, which are to join the programs in `kept`.
+    /// Adds packages of a pinned set to a plan. They are to join the programs in `kept`.
     pub(super) fn plan_tools<'a>(
         &self,
+        plan: &mut InstallPlan,
         set: &Path,
         attributes: impl IntoIterator<Item = &'a String>,
         is_trusted: bool,
         kept: &Programs,
-    ) -> Result<InstallPlan> {
-        let mut plan = InstallPlan::default();
+    ) -> Result<()> {
         for attribute in attributes.into_iter().cloned() {
             let from = Selection { file: Some(set.into()), root: None, attribute, program: None };
             let mut candidate = self.project_candidate(from)?;
@@ -169,7 +169,7 @@ impl Call {
             }
             candidate.add_to(&mut plan.candidates, name)?;
         }
-        Ok(plan)
+        Ok(())
     }
 
     fn requested_candidate(&self, request: &InstallRequest, attribute: &str) -> Result<Candidate> {

@@ -52,7 +52,8 @@ impl Call {
         ExtraError::NoPackage { name: attribute.into(), instead }.into()
     }
 
-    fn version(&self, project: &Project, attribute: &str) -> Option<String> {
+    /// Returns the version of a package, unless it has none or only a build could reveal it.
+    pub(crate) fn version(&self, project: &Project, attribute: &str) -> Option<String> {
         let reader = self.without_builds();
         let (_, found) =
             reader.evaluate(project, Some(&format!("{attribute}.version")), Mode::Json).ok()?;

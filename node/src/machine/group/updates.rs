@@ -1,0 +1,163 @@
+//! Finds out what a new version of a group means for its packages. Nothing here builds, and a set
+//! that cannot be read makes nothing fail.
+
+use std::{collections::BTreeMap, path::Path, time::Duration};
+
+use eval::Mode;
+use tokio::time::Instant;
+use trust::group::{Document, PackageSet};
+
+use crate::{
+    machine::{Call, Error, Project, ProjectError, Result, notice::Notice},
+    release::PROJECT,
+    set_updates::{SetUpdate, Versions, compare_sources, compare_versions},
+};
+
+/// Maximum time for which a notice delays a command in order to download two sets.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Maximum number of packages whose builds are compared, because each takes two evaluations.
+const COMPARED_BUILDS_MAX: usize = 16;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Depth {
+    Versions,
+    /// Also the files, and the builds of a small set.
+    Sources,
+}
+
+/// Returns the updates that lie between two versions, with their sources. Without `old`, returns
+/// only that of a waiting set.
+pub fn review(call: &Call, old: Option<&Document>, new: &Document) -> Result<Vec<SetUpdate>> {
+    call.set_updates(old, new, Depth::Sources)
+}
+
+/// Returns the update to a waiting set, with its sources.
+pub fn waiting(call: &Call, group: &Document) -> Result<Option<SetUpdate>> {
+    Ok(review(&call.hurried(), None, group)?.pop())
+}
+
+/// Sends a notice for each update that lies between two versions, as [`review`] selects them.
+pub fn tell(call: &Call, old: Option<&Document>, new: &Document) -> Result<()> {
+    for update in call.hurried().set_updates(old, new, Depth::Versions)? {
+        call.machine.tell(Notice::SetUpdate(&update));
+    }
+    Ok(())
+}
+
+/// Sends a notice if the last known version of the store's group has a waiting set.
+pub fn tell_waiting(call: &Call) -> Result<()> {
+    call.machine.group()?.map_or(Ok(()), |group| tell(call, None, &group))
+}
+
+/// Returns the set that users do not take yet.
+pub(crate) fn waiting_set(group: &Document) -> Option<&PackageSet> {
+    Some(group.packages(u64::MAX)).filter(|last| last.nar != group.packages(attest::now()).nar)
+}
+
+impl Call {
+    fn hurried(&self) -> Self {
+        let end = Instant::now() + DOWNLOAD_TIMEOUT;
+        self.with(|request| {
+            request.deadline = Some(request.deadline.map_or(end, |own| own.min(end)))
+        })
+    }
+
+    fn set_updates(
+        &self,
+        old: Option<&Document>,
+        new: &Document,
+        depth: Depth,
+    ) -> Result<Vec<SetUpdate>> {
+        let now = attest::now();
+        let used = new.packages(now);
+        let mut updates = Vec::new();
+        if let Some(before) = old.map(|old| old.packages(now)).filter(|set| set.nar != used.nar) {
+            updates.push(self.set_update(before, used, depth)?);
+        }
+        let is_news = |set: &&PackageSet| old.is_none_or(|old| !old.terms().packages.contains(set));
+        if let Some(waiting) = waiting_set(new).filter(is_news) {
+            let update = self.set_update(used, waiting, depth)?;
+            updates.push(SetUpdate { waits_until: Some(waiting.from), ..update });
+        }
+        Ok(updates)
+    }
+
+    fn set_update(&self, old: &PackageSet, new: &PackageSet, depth: Depth) -> Result<SetUpdate> {
+        let mut update = SetUpdate {
+            nar: new.nar,
+            waits_until: None,
+            packages: Vec::new(),
+            sources: None,
+            fault: None,
+        };
+        update.fault = match self.compare_sets(old, new, depth, &mut update) {
+            Ok(()) => None,
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
+            Err(Error::TimeUp) => Some("the download takes too long".into()),
+            Err(error) => {
+                let first: &dyn std::error::Error = &error;
+                let causes = std::iter::successors(Some(first), |cause| cause.source());
+                Some(Vec::from_iter(causes.map(ToString::to_string)).join(": "))
+            }
+        };
+        Ok(update)
+    }
+
+    fn compare_sets(
+        &self,
+        old: &PackageSet,
+        new: &PackageSet,
+        depth: Depth,
+        update: &mut SetUpdate,
+    ) -> Result<()> {
+        let after = self.tree_from_peers(new.archive())?.path;
+        let before = self.tree_from_peers(old.archive())?.path;
+        if depth == Depth::Sources {
+            update.sources = Some(compare_sources(&before, &after)?);
+        }
+        let (before, after) = (before.join(PROJECT), after.join(PROJECT));
+        let reader = self.unattended().within_store().with(|request| request.deadline = None);
+        let compares_builds =
+            depth == Depth::Sources && new.attributes.len() <= COMPARED_BUILDS_MAX;
+        update.packages = compare_versions(
+            &reader.versions(&before, &old.attributes)?,
+            &reader.versions(&after, &new.attributes)?,
+            |attribute| compares_builds && reader.is_other_build(&before, &after, attribute),
+        );
+        Ok(())
+    }
+
+    /// Returns the versions of packages in the set at `root`. Two evaluations cover nearly all.
+    fn versions(&self, root: &Path, attributes: &[String]) -> Result<Versions> {
+        let project = Project::at(root);
+        let (_, list) = self.evaluate(&project, None, Mode::List)?;
+        let mut listed: BTreeMap<String, String> =
+            serde_json::from_str(&list.json.unwrap_or_default()).unwrap_or_default();
+        let is_complete = attributes.iter().all(|attribute| listed.contains_key(attribute));
+        let mut index = if is_complete { BTreeMap::new() } else { self.index(&project)? };
+        let version = |attribute: &String| {
+            let is_hidden = list.attributes.iter().all(|visible| visible.path != *attribute);
+            let found = listed
+                .remove(attribute)
+                .or_else(|| index.remove(attribute.trim_matches('"'))?.version)
+                .or_else(|| is_hidden.then(|| self.version(&project, attribute)).flatten());
+            (attribute.clone(), found)
+        };
+        Ok(attributes.iter().map(version).collect())
+    }
+
+    /// Returns `true` if two sets are known to build a package differently, or to give it other access.
+    fn is_other_build(&self, before: &Path, after: &Path, attribute: &str) -> bool {
+        let evaluate = |root| match self.evaluate(&Project::at(root), Some(attribute), Mode::Build)
+        {
+            Err(Error::Project(ProjectError::NotFetched(needed))) => Some(*needed),
+            evaluated => evaluated.ok().map(|(_, evaluation)| evaluation),
+        };
+        let Some((old, new)) = evaluate(before).zip(evaluate(after)) else { return false };
+        let [old_roots, new_roots] = [&old, &new].map(|evaluation| {
+            Vec::from_iter(evaluation.roots.iter().map(|root| (root.derivation, &root.access)))
+        });
+        old.is_incomplete == new.is_incomplete && old_roots != new_roots
+    }
+}

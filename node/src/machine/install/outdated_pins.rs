@@ -1,0 +1,41 @@
+//! Finds the pinned tools that an update would change.
+
+use crate::{
+    machine::{
+        Call, Project, Result, error::extra::ExtraError, install::tool_sets::ToolSets,
+        notice::Notice,
+    },
+    set_updates::{ChangeKind, PackageChange},
+    tools::Tools,
+};
+
+/// Compares pins with the current set. A checkout needs no approval for this, because its own sets
+/// are neither downloaded nor evaluated.
+pub fn find(call: &Call, tools: &Tools) -> Result<Vec<PackageChange>> {
+    let is_of_group = tools.tools.values().any(|tool| tool.source.group.is_some());
+    if call.latest_group()?.is_none() && is_of_group {
+        return Err(ExtraError::InactiveTools.into());
+    }
+    let sets = ToolSets::new(call, tools.tools.values().map(|tool| tool.source.clone()).collect())?;
+    let mut found = Vec::new();
+    for (name, tool) in &tools.tools {
+        let current = sets.current()?;
+        if current.set.nar == tool.source.set.nar {
+            continue;
+        }
+        if !sets.has(&current, name)? {
+            call.machine.tell(Notice::DroppedTool(name));
+            continue;
+        }
+        let package = call.current_package(&Project::at(sets.directory(&current)?), name)?;
+        if package.differs_from(tool.version.as_ref(), tool.nar) {
+            found.push(PackageChange {
+                name: name.clone(),
+                change: ChangeKind::Changed,
+                before: tool.version.as_ref().map(ToString::to_string),
+                after: package.version,
+            });
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,110 @@
+//! The differences between two package sets, as people review them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use protocol::id::NarHash;
+use serde::Serialize;
+
+/// The step from one set of a group to another.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SetUpdate {
+    /// The hash of the new set.
+    pub nar: NarHash,
+    /// The time from which users take the set, unless that has come.
+    pub waits_until: Option<u64>,
+    pub packages: Vec<PackageChange>,
+    /// `None` if only the versions were compared.
+    pub sources: Option<SourceChanges>,
+    /// The reason why the sets could not be compared.
+    pub fault: Option<String>,
+}
+
+/// A package that differs. All texts may come from other people.
+#[derive(Serialize)]
+#[non_exhaustive]
+pub struct PackageChange {
+    pub name: String,
+    pub change: ChangeKind,
+    /// The old version.
+    pub before: Option<String>,
+    /// The new version.
+    pub after: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum ChangeKind {
+    Added,
+    Removed,
+    /// The version differs, or else only the build.
+    Changed,
+}
+
+/// The files that differ, whatever the packages say about their versions.
+#[derive(Serialize)]
+#[non_exhaustive]
+pub struct SourceChanges {
+    /// The directory of the old set, in the cache.
+    pub before: PathBuf,
+    /// The directory of the new set.
+    pub after: PathBuf,
+    pub files: Vec<String>,
+}
+
+/// The version of each package, if it has one.
+pub(crate) type Versions = BTreeMap<String, Option<String>>;
+
+/// Compares two lists. `is_other_build` is asked about the packages whose versions stay.
+pub(crate) fn compare_versions(
+    old: &Versions,
+    new: &Versions,
+    is_other_build: impl Fn(&str) -> bool,
+) -> Vec<PackageChange> {
+    let compare = |name: &String| {
+        let change = match (old.get(name), new.get(name)) {
+            (None, _) => ChangeKind::Added,
+            (_, None) => ChangeKind::Removed,
+            (old, new) if old != new || is_other_build(name) => ChangeKind::Changed,
+            _ => return None,
+        };
+        let [before, after] = [old, new].map(|versions| versions.get(name).cloned().flatten());
+        Some(PackageChange { name: name.clone(), change, before, after })
+    };
+    BTreeSet::from_iter(old.keys().chain(new.keys())).into_iter().filter_map(compare).collect()
+}
+
+pub(crate) fn compare_sources(before: &Path, after: &Path) -> io::Result<SourceChanges> {
+    let (old, new) = (file_hashes(before)?, file_hashes(after)?);
+    let all = BTreeSet::from_iter(old.keys().chain(new.keys()));
+    let files = all.into_iter().filter(|path| old.get(*path) != new.get(*path)).cloned().collect();
+    Ok(SourceChanges { before: before.into(), after: after.into(), files })
+}
+
+/// Returns the hashes of the files, the symlinks and the empty directories below `root`.
+fn file_hashes(root: &Path) -> io::Result<BTreeMap<String, NarHash>> {
+    let mut hashes = BTreeMap::new();
+    let mut pending = vec![PathBuf::new()];
+    while let Some(relative) = pending.pop() {
+        let path = root.join(&relative);
+        let count = pending.len();
+        if path.symlink_metadata()?.is_dir() {
+            for entry in fs::read_dir(&path)? {
+                pending.push(relative.join(entry?.file_name()));
+            }
+        }
+        if pending.len() == count {
+            let mut hasher = store::HashingWriter::sink();
+            store::pack(&path, &[], &mut hasher).map_err(io::Error::other)?;
+            let (_, hash, _) = hasher.finish();
+            hashes.insert(relative.to_string_lossy().into_owned(), hash);
+        }
+    }
+    Ok(hashes)
+}

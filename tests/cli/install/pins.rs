@@ -1,0 +1,142 @@
+//! The files of a project's pins, and the hook, with the built-in packages.
+
+use tests::Sandbox;
+
+use super::ASSIZE;
+
+const PIN: &str = "assize-tools/numbers.numbers.json";
+
+fn pinned() -> Sandbox {
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.ok(["use", "numbers.numbers"]);
+    sandbox
+}
+
+#[test]
+fn file_of_format_1_works_and_stays() {
+    let sandbox = Sandbox::new(ASSIZE);
+    let file = include_str!("../data/tools-1.json");
+    sandbox.write("assize-tools.json", file);
+    assert_eq!(
+        sandbox.script("assize use --yes >&2; assize shell -- numbers cubes"),
+        "1 8 27 64\n"
+    );
+    assert_eq!(sandbox.script("cat assize-tools*"), file);
+}
+
+#[test]
+fn file_of_format_2_works_and_stays() {
+    let sandbox = Sandbox::new(ASSIZE);
+    let file = include_str!("../data/tools-2.json");
+    sandbox.write("assize-tools.json", r#"{ "version": 2 }"#).write(PIN, file);
+    assert_eq!(
+        sandbox.script("assize use --yes >&2; assize shell -- numbers cubes"),
+        "1 8 27 64\n"
+    );
+    assert_eq!(sandbox.script(&format!("cat {PIN}")), file);
+}
+
+#[test]
+fn unknown_version_lists_those_of_the_built_in_sets() {
+    let sandbox = Sandbox::new(ASSIZE);
+    let said = sandbox.fails(&["use", "lua@0.1"], 4, &["versions: 5.", "assize use lua@5."]);
+    assert!(!said.err.contains("cannot be read"), "{said:?}");
+}
+
+#[test]
+fn damage_is_named_with_a_hint() {
+    let sandbox = pinned();
+    sandbox.script("mkdir saved; cp -r assize-tools* saved");
+    for (damage, cause) in [
+        (format!("echo '{{' >{PIN}"), "numbers.numbers.json"),
+        (format!(": >{PIN}"), "numbers.numbers.json"),
+        (format!("sed -i '2i<<<<<<< HEAD' {PIN}"), "lacks some of its markers"),
+        (format!("ln -sf /dev/zero {PIN}"), "not a regular file"),
+        ("echo '[]' >assize-tools.json".into(), "assize-tools.json"),
+        ("rm -r assize-tools".into(), "commit `assize-tools`"),
+        ("rm -r assize-tools; ln -s saved/assize-tools .".into(), "not a directory"),
+        ("touch assize-tools/{1..1000}".into(), "1000 files"),
+        ("printf '%250000s' | tee assize-tools/{1..5}.json >/dev/null".into(), "1048576 bytes"),
+    ] {
+        let output =
+            sandbox.shell(&format!("rm -r assize-tools*; cp -r saved/* .; {damage}; assize use"));
+        assert!(output.code == 1 && output.err.contains(cause), "{damage}: {output:?}");
+        assert!(output.err.contains("hint: "), "{damage}: {output:?}");
+    }
+}
+
+#[test]
+fn foreign_files_in_the_directory_are_kept() {
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.write("assize-tools/own.json", "{}").fails(
+        &["use", "numbers.numbers"],
+        1,
+        &["own.json"],
+    );
+    let script = "mv assize-tools/own.{json,txt}; assize use numbers.numbers >&2
+        assize use --remove numbers.numbers; ls -A assize-tools";
+    assert_eq!(sandbox.script(script), ".keep\nown.txt\n");
+}
+
+/// Types lines into an interactive bash with these settings, and returns both of its outputs.
+fn in_bash(sandbox: &Sandbox, settings: &str, lines: &str) -> String {
+    let settings = settings.replace("HOOK", r#"eval "$(assize hook bash)""#);
+    sandbox.write("rc", format!("PS1=; unset HISTFILE\n{settings}\n")).write("typed", lines);
+    sandbox.script("bash --rcfile rc -i <typed 2>&1")
+}
+
+#[test]
+fn hook_wraps_the_functions_of_the_user() {
+    let sandbox = pinned();
+    let own = r#"cd() { builtin cd "$@" && echo "own function"; }"#;
+    let wrapping =
+        r#"eval "earlier_$(declare -f cd)"; cd() { earlier_cd "$@" && echo "own function"; }"#;
+    let lines = r#"cd .. && echo "outside=$(type -t numbers)."
+        cd missing; echo "code=$?"
+        cd - && echo "inside=$(type -t numbers)."
+        bash --norc -c 'cd .. && echo "child=$?"'
+    "#;
+    for settings in [
+        format!("{own}\nHOOK"),
+        format!("HOOK\n{own}"),
+        format!("set -u\n{own}\nexport -f cd\nHOOK\nHOOK"),
+        format!("HOOK\n{wrapping}\nHOOK"),
+    ] {
+        let said = in_bash(&sandbox, &settings, lines);
+        for part in ["own function\noutside=.", "code=1", "own function\ninside=file.", "child=0"] {
+            assert!(said.contains(part), "{settings}\n{said}");
+        }
+        assert!(!said.contains("not found") && !said.contains("no longer"), "{settings}\n{said}");
+    }
+}
+
+#[test]
+fn hooks_of_zsh_and_fish_follow_a_function_of_the_user() {
+    let sandbox = pinned();
+    for (shell, settings) in [
+        ("zsh -f", r#"cd() { builtin cd "$@" && echo own; }; eval "$(assize hook zsh)""#),
+        ("fish -N", "function cd; builtin cd $argv; and echo own; end; assize hook fish | source"),
+    ] {
+        let steps = "numbers cubes; cd .. && sh -c 'command -v numbers || echo none'";
+        sandbox.write("visit", format!("{settings}\n{steps}\n"));
+        let script = format!("HOME=$PWD XDG_DATA_HOME=$PWD {shell} visit");
+        assert_eq!(sandbox.script(&script), "1 8 27 64\nown\nnone\n", "{shell}");
+    }
+}
+
+#[test]
+fn exported_prompt_command_is_silent_and_keeps_the_exit_code() {
+    let sandbox = pinned();
+    let settings = "export PROMPT_COMMAND='echo \"code=$?\"'\nHOOK";
+    let said = in_bash(&sandbox, settings, "(exit 3)\nbash --norc -i <<<'(exit 7)'\n");
+    assert!(said.contains("code=3") && said.matches("code=7").count() == 2, "{said}");
+    assert!(!said.contains("not found"), "{said}");
+}
+
+#[test]
+fn hook_names_a_command_whose_pin_is_deleted() {
+    for file in [PIN, "assize-tools.json"] {
+        let said = in_bash(&pinned(), "HOOK", &format!("rm {file}\ntrue\n"));
+        assert_eq!(said.matches("`numbers` is no longer pinned").count(), 1, "{said}");
+    }
+}
