@@ -81,30 +81,38 @@ pub(crate) fn compare_versions(
 }
 
 pub(crate) fn compare_sources(before: &Path, after: &Path) -> io::Result<SourceChanges> {
-    let (old, new) = (file_hashes(before)?, file_hashes(after)?);
+    let (old, new) = (leaves(before)?, leaves(after)?);
     let all = BTreeSet::from_iter(old.keys().chain(new.keys()));
     let files = all.into_iter().filter(|path| old.get(*path) != new.get(*path)).cloned().collect();
     Ok(SourceChanges { before: before.into(), after: after.into(), files })
 }
 
-/// Returns the hashes of the files, the symlinks and the empty directories below `root`.
-fn file_hashes(root: &Path) -> io::Result<BTreeMap<String, NarHash>> {
-    let mut hashes = BTreeMap::new();
+/// An entry of a set that has no further entries in it.
+#[derive(PartialEq)]
+enum Leaf {
+    File { hash: blake3::Hash, is_executable: bool },
+    Symlink(PathBuf),
+    EmptyDirectory,
+}
+
+/// Returns the leaves below `root`, by their relative paths.
+fn leaves(root: &Path) -> io::Result<BTreeMap<String, Leaf>> {
+    let mut leaves = BTreeMap::new();
     let mut pending = vec![PathBuf::new()];
     while let Some(relative) = pending.pop() {
         let path = root.join(&relative);
-        let count = pending.len();
-        if path.symlink_metadata()?.is_dir() {
-            for entry in fs::read_dir(&path)? {
-                pending.push(relative.join(entry?.file_name()));
-            }
-        }
-        if pending.len() == count {
-            let mut hasher = store::HashingWriter::sink();
-            store::pack(&path, &[], &mut hasher).map_err(io::Error::other)?;
-            let (_, hash, _) = hasher.finish();
-            hashes.insert(relative.to_string_lossy().into_owned(), hash);
-        }
+        let metadata = path.symlink_metadata()?;
+        let leaf = if metadata.is_dir() {
+            let entries = fs::read_dir(&path)?.collect::<io::Result<Vec<_>>>()?;
+            pending.extend(entries.iter().map(|entry| relative.join(entry.file_name())));
+            entries.is_empty().then_some(Leaf::EmptyDirectory)
+        } else if metadata.is_symlink() {
+            Some(Leaf::Symlink(path.read_link()?))
+        } else {
+            let hash = blake3::Hasher::new().update_reader(fs::File::open(&path)?)?.finalize();
+            Some(Leaf::File { hash, is_executable: platform::trees::is_executable(&metadata) })
+        };
+        leaves.extend(leaf.map(|leaf| (relative.to_string_lossy().into_owned(), leaf)));
     }
-    Ok(hashes)
+    Ok(leaves)
 }

@@ -43,6 +43,8 @@ struct Row {
 impl Outdated {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = context.call();
+        // Each check reports a failure of this, if the check depends on the group.
+        let _ = call.latest_group();
         let installed = context.machine.profile()?.programs()?;
         let pins = self.selected_pins();
         let is_pinned =
@@ -70,8 +72,6 @@ impl Outdated {
             Ok(())
         });
         print(context, &rows, is_complete && checked.is_ok())?;
-        // The programs have been checked, whatever the sources of the group say now.
-        let _ = call.latest_group();
         updates::tell_waiting(&call)?;
         if !is_complete {
             let hint = match context.machine.group()? {

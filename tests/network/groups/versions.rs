@@ -116,7 +116,7 @@ fn one_tool_moves_and_the_others_stay() {
         .has("fmt  1.0 → 2.0  (pinned)\nlint  1.0 → 2.0  (pinned)\n")
         .has("`old` stays")
         .lacks("up to date");
-    club.ok("cd work; dave -q outdated lint --json | jq -c '.data | [.name, .current, .pinned]'")
+    club.ok("cd work; dave -q outdated lint --json | jq -c '.data[] | [.name, .current, .pinned]'")
         .has(r#"["lint","2.0",true]"#)
         .lacks("fmt");
     club.ok("cd work; dave use doc").has("doc  1.0");

@@ -39,10 +39,11 @@ fn settlement(error: CliError, conflicts: &Conflicts) -> CliError {
         escape_line(&format!("{name}: {}", Vec::from_iter(builds).join(" or ")))
     });
     let command = |side: usize| {
-        let pins = conflicts.iter().map(|(name, sides)| format!("{name}@{}", sides[side].short()));
-        format!("`assize use {}`", words(pins))
+        let pins = conflicts.iter().map(|(name, sides)| argument(name, &sides[side].short()));
+        format!("`assize use {}`", Vec::from_iter(pins).join(" "))
     };
-    let update = format!("`assize use --update {}`", words(conflicts.keys().cloned()));
+    let names = Vec::from_iter(conflicts.keys().map(|name| quote(name)));
+    let update = format!("`assize use --update {}`", names.join(" "));
     let hint = match conflicts.values().all(has_own_versions) {
         true => format!(
             "to settle the conflict, run {} or {}; {update} takes the current set",
@@ -54,8 +55,8 @@ fn settlement(error: CliError, conflicts: &Conflicts) -> CliError {
     details.fold(error, CliError::detail).hint(escape_line(&hint))
 }
 
-fn words(arguments: impl Iterator<Item = String>) -> String {
-    Vec::from_iter(arguments.map(|argument| quote(&argument))).join(" ")
+fn argument(name: &str, version: &str) -> String {
+    format!("{}@{}", quote(name), quote(version))
 }
 
 pub(super) fn no_version(
@@ -73,7 +74,7 @@ pub(super) fn no_version(
     let hint = match (waiting, versions.first()) {
         (Some((next, _)), _) if next == version => "run the command again after that time".into(),
         (_, Some(newest)) => {
-            format!("name one of them, as in `assize use {}`", quote(&format!("{name}@{newest}")))
+            format!("name one of them, as in `assize use {}`", argument(name, newest))
         }
         _ => "leave out the version, or run `assize search WORD` to find a package".into(),
     };

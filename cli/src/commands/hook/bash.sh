@@ -24,7 +24,7 @@ else
       eval "function $name {
         function _assize_$$_$_assize_copies ${own#*)}
         _assize_$$_$_assize_copies \"\$@\" || return
-        ! declare -F _assize_hook >/dev/null || _assize_hook
+        if declare -F _assize_hook >/dev/null; then _assize_hook; fi
       }"
     done
     _assize_wrappers=$(declare -f cd pushd popd)

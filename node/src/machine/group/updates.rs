@@ -3,12 +3,12 @@
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
-use eval::Mode;
+use eval::{Evaluation, Mode};
 use tokio::time::Instant;
 use trust::group::{Document, PackageSet};
 
 use crate::{
-    machine::{Call, Error, Project, ProjectError, Result, notice::Notice},
+    machine::{Call, Error, Project, ProjectError, Result, notice::Notice, single_root},
     release::PROJECT,
     set_updates::{SetUpdate, Versions, compare_sources, compare_versions},
 };
@@ -117,7 +117,7 @@ impl Call {
             update.sources = Some(compare_sources(&before, &after)?);
         }
         let (before, after) = (before.join(PROJECT), after.join(PROJECT));
-        let reader = self.unattended().within_store().with(|request| request.deadline = None);
+        let reader = self.with(|request| request.deadline = None);
         let compares_builds =
             depth == Depth::Sources && new.attributes.len() <= COMPARED_BUILDS_MAX;
         update.packages = compare_versions(
@@ -129,32 +129,49 @@ impl Call {
     }
 
     /// Returns the versions of packages in the set at `root`. Two evaluations cover nearly all.
-    fn versions(&self, root: &Path, attributes: &[String]) -> Result<Versions> {
+    pub(crate) fn versions(&self, root: &Path, attributes: &[String]) -> Result<Versions> {
+        let reader = self.unattended().within_store();
         let project = Project::at(root);
-        let (_, list) = self.evaluate(&project, None, Mode::List)?;
+        let (_, list) = reader.evaluate(&project, None, Mode::List)?;
         let mut listed: BTreeMap<String, String> =
             serde_json::from_str(&list.json.unwrap_or_default()).unwrap_or_default();
         let is_complete = attributes.iter().all(|attribute| listed.contains_key(attribute));
-        let mut index = if is_complete { BTreeMap::new() } else { self.index(&project)? };
+        let mut index = if is_complete { BTreeMap::new() } else { reader.index(&project)? };
+        let evaluated = |attribute: &str| {
+            // The list has the version of every derivation in it that has one.
+            let visible = list.attributes.iter().find(|visible| visible.path == attribute);
+            if visible.is_some_and(|visible| visible.kind != "output") {
+                return None;
+            }
+            reader.version(&project, attribute).or_else(|| {
+                let evaluation = reader.partial_evaluation(root, attribute)?;
+                let package = single_root(&evaluation, attribute).ok();
+                package.filter(|_| !evaluation.is_incomplete)?.version.clone()
+            })
+        };
         let version = |attribute: &String| {
-            let is_hidden = list.attributes.iter().all(|visible| visible.path != *attribute);
             let found = listed
                 .remove(attribute)
                 .or_else(|| index.remove(attribute.trim_matches('"'))?.version)
-                .or_else(|| is_hidden.then(|| self.version(&project, attribute)).flatten());
+                .or_else(|| evaluated(attribute));
             (attribute.clone(), found)
         };
         Ok(attributes.iter().map(version).collect())
     }
 
-    /// Returns `true` if two sets are known to build a package differently, or to give it other access.
-    fn is_other_build(&self, before: &Path, after: &Path, attribute: &str) -> bool {
-        let evaluate = |root| match self.evaluate(&Project::at(root), Some(attribute), Mode::Build)
-        {
+    /// Evaluates a package as far as that is possible without builds.
+    fn partial_evaluation(&self, root: &Path, attribute: &str) -> Option<Evaluation> {
+        let reader = self.unattended().within_store();
+        match reader.evaluate(&Project::at(root), Some(attribute), Mode::Build) {
             Err(Error::Project(ProjectError::NotFetched(needed))) => Some(*needed),
             evaluated => evaluated.ok().map(|(_, evaluation)| evaluation),
-        };
-        let Some((old, new)) = evaluate(before).zip(evaluate(after)) else { return false };
+        }
+    }
+
+    /// Returns `true` if two sets are known to build a package differently, or to give it other access.
+    fn is_other_build(&self, before: &Path, after: &Path, attribute: &str) -> bool {
+        let [old, new] = [before, after].map(|root| self.partial_evaluation(root, attribute));
+        let Some((old, new)) = old.zip(new) else { return false };
         let [old_roots, new_roots] = [&old, &new].map(|evaluation| {
             Vec::from_iter(evaluation.roots.iter().map(|root| (root.derivation, &root.access)))
         });

@@ -122,8 +122,8 @@ impl<'c> ToolSets<'c> {
         let group = self.link()?;
         let source = |set: &Pin| Source { set: set.clone(), group: group.clone(), is_exact: true };
         let version_in = |source: &Source| {
-            let root = self.directory(source)?;
-            Ok::<_, Error>(self.call.version(&Project::at(root), name))
+            let mut versions = self.call.versions(&self.directory(source)?, &[name.into()])?;
+            Ok::<_, Error>(versions.remove(name).flatten())
         };
         let mut known = KnownVersions::default();
         let mut has_version = |source: &Source| match version_in(source) {

@@ -52,7 +52,7 @@ impl Call {
         ExtraError::NoPackage { name: attribute.into(), instead }.into()
     }
 
-    /// Returns the version of a package, unless it has none or only a build could reveal it.
+    /// Returns the field `version` of a package, unless only a build could reveal it.
     pub(crate) fn version(&self, project: &Project, attribute: &str) -> Option<String> {
         let reader = self.without_builds();
         let (_, found) =
