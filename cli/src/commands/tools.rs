@@ -89,7 +89,9 @@ impl Use {
             }
             moved.iter().for_each(|tool| context.tell(&format!("changed {}", package(tool))));
             if self.update && moved.is_empty() && changes.add.is_empty() {
-                context.tell("no tool has a newer build in the current set");
+                let rest =
+                    if written.is_empty() { "" } else { "; only the set or the link is new" };
+                context.tell(&format!("no tool has a newer build{rest}"));
             }
             tell_written(context, &written);
             hook::advice().iter().for_each(|advice| context.tell(&output::hint(advice)));

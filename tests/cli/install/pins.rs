@@ -128,7 +128,7 @@ fn hooks_of_zsh_and_fish_follow_a_function_of_the_user() {
 fn exported_prompt_command_is_silent_and_keeps_the_exit_code() {
     let sandbox = pinned();
     let settings = "export PROMPT_COMMAND='echo \"code=$?\"'\nHOOK";
-    let said = in_bash(&sandbox, settings, "(exit 3)\nbash --norc -i <<<'(exit 7)'\n");
+    let said = in_bash(&sandbox, settings, "(exit 3)\nbash --norc -i <<<'(exit 7)'\ntrue\n");
     assert!(said.contains("code=3") && said.matches("code=7").count() == 2, "{said}");
     assert!(!said.contains("not found"), "{said}");
 }
