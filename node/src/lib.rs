@@ -18,6 +18,7 @@ pub mod evidence;
 #[doc(hidden)]
 pub mod internal;
 pub mod machine;
+mod namesake;
 mod notices;
 pub mod provenance;
 pub mod realise;

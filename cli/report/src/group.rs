@@ -311,6 +311,9 @@ pub(crate) fn describe_with(
         let counts = matches!(state, MemberState::Fresh | MemberState::Own);
         lines.push(match builders.get(name).and_then(BuilderStanding::fault) {
             Some(fault) => standings::named(name, fault).and(format!("; {}{news}", state.name())),
+            None if state == MemberState::Stale && news.is_empty() => {
+                mark(counts).and(format!("{name}: stale, because no vote has arrived yet"))
+            }
             None => mark(counts).and(format!("{name}: {}{news}", state.name())),
         });
     }

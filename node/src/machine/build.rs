@@ -8,6 +8,7 @@ mod moved_fetches;
 pub(crate) mod outputs;
 mod peer_builds;
 pub(crate) mod remote_builders;
+pub(crate) mod reproducing;
 pub(crate) mod supply;
 pub(crate) mod supply_checks;
 pub(crate) mod unpacking;

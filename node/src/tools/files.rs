@@ -182,8 +182,14 @@ pub(crate) fn write(tools: &Tools, old: Option<&Stored>) -> io::Result<Vec<PathB
     if Stored::read(tools.directory.clone())?.as_ref().map(texts) != old.map(texts) {
         return Err(io::Error::other("another command has changed the pins in the meantime"));
     }
-    // A mere merge must not lock out the colleagues who have an older Assize.
-    let stays_whole = old.is_some_and(|old| old.files.is_none() && old.tools == *tools);
+    // Older versions of Assize, and jobs that update and commit one file, must keep working. Only
+    // a new tool, or one that moves alone, needs a file of its own.
+    let stays_whole = old.is_some_and(|old| {
+        let was_pinned =
+            |name| old.tools.tools.contains_key(name) || old.conflicts.contains_key(name);
+        old.files.is_none()
+            && tools.tools.iter().all(|(name, tool)| was_pinned(name) && !tool.source.is_exact)
+    });
     if let Some(text) = formats::format_whole(tools).filter(|_| stays_whole) {
         return document::write_source(&tools.path(), &text).map(|()| vec![tools.path()]);
     }

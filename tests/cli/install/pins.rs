@@ -22,6 +22,10 @@ fn file_of_format_1_works_and_stays() {
         "1 8 27 64\n"
     );
     assert_eq!(sandbox.script("cat assize-tools*"), file);
+
+    // A job that updates all tools commits only this file.
+    let updated = sandbox.script("assize use --update --yes >&2; cat assize-tools*");
+    assert!(updated != file && updated.contains("\"version\": 1,"), "{updated}");
 }
 
 #[test]

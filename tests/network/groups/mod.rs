@@ -19,8 +19,8 @@ macro_rules! on_each_host {
     )*};
 }
 
-mod audits;
 mod addresses;
+mod audits;
 mod authors;
 mod branches;
 mod builders;

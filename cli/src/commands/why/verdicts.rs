@@ -6,7 +6,8 @@ use node::{
     control::NodeClient,
     internal::{
         listings::Label,
-        namesakes::{Namesake, Search},
+        namesake::Namesake,
+        namesakes::Search,
         needs_own_vote,
         packages::{JudgedPackage, Status, Step},
     },

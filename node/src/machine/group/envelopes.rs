@@ -16,7 +16,7 @@ use trust::group::Document;
 
 use crate::machine::{
     Call, Error, Result,
-    votes::{exports::Lineage, listings},
+    votes::{lineage::Lineage, listings},
 };
 
 /// Minimum interval between two searches for the package of one action. A search can also fail

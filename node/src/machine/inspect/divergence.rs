@@ -5,7 +5,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
     sync::Arc,
 };
 
@@ -19,11 +18,13 @@ use protocol::{
     name::Name,
     sri::Sri,
 };
-use serde::Serialize;
 use store::Store;
 
 use super::recipe_text;
-use crate::machine::{Call, Result, votes::packages::JudgedPackage};
+use crate::{
+    machine::{Call, Result, votes::packages::JudgedPackage},
+    namesake::{Cause, Change},
+};
 
 /// Maximum number of steps that one comparison visits. Each may cost a request to a peer.
 const STEPS_MAX: usize = 256;
@@ -38,38 +39,6 @@ pub(super) enum Build<'p> {
     Derivation(&'p JudgedPackage, DerivationId),
     /// A step that the store or a peer can describe.
     Action(ActionId),
-}
-
-/// A difference that no earlier step explains. The left side is the other build.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Cause {
-    /// The names of the inputs that lead from the last step to the difference.
-    pub inputs: Vec<Name>,
-    /// The step that has the difference.
-    pub step: Name,
-    #[serde(flatten)]
-    pub change: Change,
-}
-
-#[derive(Serialize)]
-#[serde(tag = "kind", rename_all = "camelCase")]
-pub enum Change {
-    /// The last input has other content.
-    Content {
-        /// The place of the source in the user's project.
-        source: Option<PathBuf>,
-        left: NarHash,
-        right: NarHash,
-        /// `None` if one of the archives is not available.
-        difference: Option<Difference>,
-    },
-    /// Only one side has the last input.
-    Only { side: Side },
-    /// Each text is the location of a download, or else its hash.
-    Download { left: String, right: String },
-    /// The commands, the variables or the settings differ.
-    Recipe { difference: Difference },
 }
 
 enum Definition<'p> {

@@ -16,18 +16,17 @@ use protocol::{
     name::Name,
     statement::Body,
 };
-use serde::Serialize;
 use store::{Realisation, Store};
 use trust::roster::SELF;
 
 use super::divergence::{Build, Comparer};
-pub use super::divergence::{Cause, Change};
 use crate::{
     machine::{
         Call, Result,
         notice::Notice,
         votes::{listings, packages::JudgedPackage},
     },
+    namesake::{Maker, Namesake},
     realise::Realised,
 };
 
@@ -41,30 +40,6 @@ const STATEMENTS_MAX: u64 = 4096;
 const LOOKUPS_MAX: usize = 256;
 const CONCURRENT_LOOKUPS_MAX: usize = 8;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Another build with the name of a package, and the causes of the difference.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Namesake {
-    pub name: Name,
-    pub action: ActionId,
-    #[serde(flatten)]
-    pub maker: Maker,
-    /// There is at least one cause.
-    pub causes: Vec<Cause>,
-}
-
-#[derive(Serialize)]
-#[serde(tag = "by", rename_all = "camelCase")]
-pub enum Maker {
-    /// A builder has signed the action, and a peer has named it.
-    Builder { builder: Name },
-    /// A set of the group has the package.
-    Group { version: Option<String> },
-    /// This machine has built the action at that time.
-    #[serde(rename = "self")]
-    Own { finished: u64 },
-}
 
 /// The places in which a search may look.
 pub struct Search<'s> {

@@ -144,7 +144,7 @@ pub(in crate::dashboard) fn show(
             h2 { "Find out who is right" }
             p { "Build it on this machine: run " code { "assize audit reproduce " (action) } "." }
         } @else {
-            h2 { "What you can do" }
+            h2 { "Next steps" }
         }
         @for name in wrong {
             p { "Unless " (Plain(name.as_str())) " retracts that result, " (page::prose(&standings::distrust(call, &view.board.judgement, name)?)) "." }

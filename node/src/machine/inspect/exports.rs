@@ -15,86 +15,34 @@ use attest::{
     },
     intoto::output_files,
     judgement::Excerpts as _,
-    key::KeyFile,
 };
-use bom::internal::{bill::Bill, dependencies::Graph};
 use eval::{BUILD_FILE, Mode};
 use protocol::{
     evidence::Evidence,
-    id::{ActionId, DerivationId, NarHash},
+    id::{ActionId, NarHash},
     intoto::OutputFile,
     key::AttesterKey,
     name::Name,
     output::Outputs,
     statement::{Body, Signed},
 };
-use serde_json::Value;
 use store::Store;
 use trust::verdict::{Outcome, Side, Vote};
 
-use super::{
-    packages::{JudgedPackage, Step},
-    subjects::{self, Subject},
-};
+use super::subjects::{self, Subject};
 pub use crate::machine::error::exports::ExportError;
-use crate::machine::{Call, Error, PackageError, Project, Result, error::extra::ExtraError};
+use crate::machine::{
+    Call, Error, PackageError, Project, Result,
+    error::extra::ExtraError,
+    votes::{
+        lineage::Lineage,
+        packages::{JudgedPackage, Step},
+    },
+};
 
 impl From<ExportError> for Error {
     fn from(error: ExportError) -> Self {
         ExtraError::Export(error).into()
-    }
-}
-
-/// One step of a package, with everything that it was made from.
-pub(crate) struct Lineage<'p> {
-    package: &'p JudgedPackage,
-    last: &'p Step,
-    /// Each step comes after its inputs.
-    steps: Vec<&'p Step>,
-}
-
-impl<'p> Lineage<'p> {
-    pub(crate) fn new(package: &'p JudgedPackage, last: &'p Step) -> Self {
-        let mut needed = BTreeSet::from([last.derivation]);
-        let mut steps = Vec::new();
-        for step in package.steps.iter().rev() {
-            if needed.contains(&step.derivation) {
-                needed.extend(package.derivation(&step.derivation).dependencies());
-                steps.push(step);
-            }
-        }
-        steps.reverse();
-        Self { package, last, steps }
-    }
-
-    fn dependencies(&self) -> Vec<Value> {
-        let JudgedPackage { evaluation, directory, .. } = self.package;
-        let output = |derivation: &DerivationId, name: &Name| {
-            Some(self.package.step(derivation)?.outputs.as_ref()?.get(name)?.nar)
-        };
-        let steps = Vec::from_iter(self.steps.iter().map(|step| step.derivation));
-        Graph { evaluation, directory, steps: &steps, output: &output }.dependencies()
-    }
-
-    /// Signs the provenance of a builder's own vote on the last step.
-    pub(crate) fn sign(
-        &self,
-        vote: &Signed,
-        files: &[OutputFile],
-        key: &KeyFile,
-    ) -> Result<Envelope> {
-        let action = self.package.action(&self.last.derivation);
-        let statement = own_provenance(vote, action.as_ref(), files, self.dependencies());
-        Ok(Envelope::sign(&statement, key)?)
-    }
-
-    /// Returns the package URL that the bill of materials has too.
-    fn package_url(&self) -> String {
-        let evaluation = &self.package.evaluation;
-        match evaluation.roots.iter().find(|root| root.derivation == self.last.derivation) {
-            Some(root) => Bill::new(&evaluation.derivations, root).package.purl,
-            None => format!("urn:assize:{}", self.last.action),
-        }
     }
 }
 

@@ -6,9 +6,8 @@ use eval::{Evaluation, Root};
 use protocol::id::DerivationId;
 use store::Store;
 
-use super::packages::JudgedPackage;
 use crate::{
-    machine::{BuildOptions, Call, PackageError, Result},
+    machine::{BuildOptions, Call, PackageError, Result, votes::packages::JudgedPackage},
     rebuild::Subject,
 };
 
