@@ -81,7 +81,7 @@ pub async fn download(
 ) -> Result<(), CliError> {
     suppliers.download( missing, |_, _| ()).await.map_err(|error| {
         CliError::from_error(Code::Unreachable, &error).hint(
-            "ask the builder to run a node or to push, or run `assize peer add TICKET` to connect to a node that has the archive",
+            "ask the builders to push or to run their nodes; `assize audit reproduce` makes the right output here",
         )
     })
 }

@@ -158,18 +158,24 @@ fn hidden_command(hidden: &HiddenCommand<'_>) -> Vec<Message> {
     let HiddenCommand { name, other, attribute, description, is_effective } = hidden;
     let other = other.display();
     let about = description.map(|text| format!(" ({text})")).unwrap_or_default();
-    let text = format!("the package `{attribute}`{about} has a command `{name}`, like `{other}`");
-    let mut lines = vec![
-        // Only a name that the user has not typed can surprise them.
-        if name.as_str() == *attribute { note(format!("note: {text}")) } else { warning(text) },
-        note("  the first on your PATH runs, also in scripts; `--as NAME` chooses another name"),
-    ];
+    let renaming = note("  `--as NAME` chooses another name");
+    if !is_effective {
+        let text = format!(
+            "note: the package `{attribute}`{about} has a command `{name}`, like `{other}`"
+        );
+        return vec![note(text), note("  the first on your PATH runs, also in scripts"), renaming];
+    }
+    let text = format!("`{name}` hides `{other}` from you and from other programs");
     let remembered = format!(
         "  a shell that has already run `{name}` keeps the other one, without a sandbox, \
          until you run `hash -r`"
     );
-    lines.extend(is_effective.then(|| note(remembered)));
-    lines
+    vec![
+        warning(text),
+        note(format!("  it comes from the package `{attribute}`{about}")),
+        renaming,
+        note(remembered),
+    ]
 }
 
 /// Returns the end of a sentence that begins with "because".

@@ -15,7 +15,7 @@ pub fn mark(status: Status) -> (Style, &'static str) {
     match status {
         Status::Disputed => (Style::Error, "disputed"),
         Status::Dissent => (Style::Busy, "accepted, with dissent"),
-        Status::Untrusted => (Style::Busy, "untrusted"),
+        Status::Untrusted => (Style::Busy, "without votes"),
         Status::Pending => (Style::Busy, "pending"),
         Status::BuiltHere => (Style::Good, "built here"),
         Status::Unknown => (Style::Dim, "not judged"),
@@ -70,7 +70,7 @@ pub fn reason(package: &JudgedPackage, step: &Step) -> String {
 pub fn warning(command: &str, summary: &Summary) -> String {
     let fact = match builders(&summary.dissenters) {
         nobody if nobody.is_empty() => "other bytes are accepted now".into(),
-        dissenters => format!("builders disagree, with {dissenters} on one side"),
+        dissenters => format!("there is a dissent from {dissenters}"),
     };
     format!("`{command}` is disputed: {fact}")
 }

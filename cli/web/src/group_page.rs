@@ -122,7 +122,7 @@ impl GroupPage<'_> {
             p {
                 strong { (accepted.count()) " of " (count(self.packages.len(), "package")) " accepted" }
                 @if contested > 0 { ", and " span.error { "builders disagree about " (contested) } }
-                ". This is the view of the member that wrote this page on " (time(attest::now()))
+                ". This is the view of " (self.own.map_or("the writer of this page", Name::as_str)) " on " (time(attest::now()))
                 @if let Some(oldest) = oldest { ", with verdicts from " (time(oldest)) " or later" }
                 ". Assize checks the votes itself."
             }

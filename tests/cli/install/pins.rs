@@ -22,10 +22,6 @@ fn file_of_format_1_works_and_stays() {
         "1 8 27 64\n"
     );
     assert_eq!(sandbox.script("cat assize-tools*"), file);
-
-    // A job that updates all tools commits only this file.
-    let updated = sandbox.script("assize use --update --yes >&2; cat assize-tools*");
-    assert!(updated != file && updated.contains("\"version\": 1,"), "{updated}");
 }
 
 #[test]
@@ -111,20 +107,6 @@ fn hook_wraps_the_functions_of_the_user() {
             assert!(said.contains(part), "{settings}\n{said}");
         }
         assert!(!said.contains("not found") && !said.contains("no longer"), "{settings}\n{said}");
-    }
-}
-
-#[test]
-fn hooks_of_zsh_and_fish_follow_a_function_of_the_user() {
-    let sandbox = pinned();
-    for (shell, settings) in [
-        ("zsh -f", r#"cd() { builtin cd "$@" && echo own; }; eval "$(assize hook zsh)""#),
-        ("fish -N", "function cd; builtin cd $argv; and echo own; end; assize hook fish | source"),
-    ] {
-        let steps = "numbers cubes; cd .. && sh -c 'command -v numbers || echo none'";
-        sandbox.write("visit", format!("{settings}\n{steps}\n"));
-        let script = format!("HOME=$PWD XDG_DATA_HOME=$PWD {shell} visit");
-        assert_eq!(sandbox.script(&script), "1 8 27 64\nown\nnone\n", "{shell}");
     }
 }
 

@@ -118,6 +118,13 @@ fn own_copy_of_a_package_is_compared_with_that_of_the_group() {
 }
 
 #[test]
+fn package_whose_recipe_reads_an_output_is_judged_without_an_installation() {
+    let club = Club::new(Host::nginx(""));
+    club.found().ok("join dave");
+    club.ok(&format!("{PAGE}; page /packages")).has("app 1.0 accepted alice, bob and carol");
+}
+
+#[test]
 fn pages_show_packages_and_standings() {
     let club = club_with_user();
     lie_about_step(&club);

@@ -94,7 +94,7 @@ fn real_conflict_names_both_versions_and_its_commands_work() {
 }
 
 #[test]
-fn format_1_stays_until_a_pin_changes_and_then_merges() {
+fn format_1_stays_until_a_tool_is_added_and_then_merges() {
     let club = team("a=1.0 b=1.0 c=1.0");
     club.ok(&format!("{TO_FORMAT_1} cd work; dave use a; old; commit; alice group change -y"));
     club.exits(
@@ -106,6 +106,16 @@ fn format_1_stays_until_a_pin_changes_and_then_merges() {
     ))
     .has("a  1.0 b  1.0 c  1.0")
     .has(r#""version": 2"#);
+}
+
+/// A job that updates the tools may commit only that file.
+#[test]
+fn format_1_stays_when_all_tools_move() {
+    let club = team("a=1.0 b=1.0");
+    club.ok(&format!("{TO_FORMAT_1} cd work; dave use a b; old; commit; deliver a=2.0 b=2.0"));
+    club.ok("cd work; dave use --update; git status -s; jq -c '[.version, .tools[].version]' assize-tools*")
+        .has(r#"[1,"2.0","2.0"]"#)
+        .lacks("??");
 }
 
 #[test]

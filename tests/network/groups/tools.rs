@@ -120,3 +120,18 @@ fn commands_of_the_guide_work() {
         assert!(command.matches(0, &said.text), "{command:?}\n{}", said.text);
     }
 }
+
+#[test]
+fn hooks_of_zsh_and_fish_follow_a_function_of_the_user() {
+    let sandbox = tests::Sandbox::new(super::club::ASSIZE);
+    sandbox.ok(["use", "numbers.numbers"]);
+    for (shell, settings) in [
+        ("zsh -f", r#"cd() { builtin cd "$@" && echo own; }; eval "$(assize hook zsh)""#),
+        ("fish -N", "function cd; builtin cd $argv; and echo own; end; assize hook fish | source"),
+    ] {
+        let steps = "numbers cubes; cd .. && sh -c 'command -v numbers || echo none'";
+        sandbox.write("visit", format!("{settings}\n{steps}\n"));
+        let script = format!("HOME=$PWD XDG_DATA_HOME=$PWD {shell} visit");
+        assert_eq!(sandbox.script(&script), "1 8 27 64\nown\nnone\n", "{shell}");
+    }
+}

@@ -6,7 +6,7 @@ use node::{
     control::NodeClient,
     internal::{
         listings::Label,
-        namesake::Namesake,
+        namesake::{Maker, Namesake},
         namesakes::Search,
         needs_own_vote,
         packages::{JudgedPackage, Status, Step},
@@ -55,12 +55,16 @@ impl Explainer<'_> {
         };
         let last = package.last_step().filter(has_inputs);
         let namesake = self.namesake(package)?;
+        let lists_steps = all || last.is_none() && (context.json || !deciding.is_contested());
         if !context.json {
-            self.print_opening(
-                package,
-                deciding,
-                !all && (last.is_some() || deciding.is_contested()),
-            )?;
+            // The list has one line for each step, so the opening goes to stderr then.
+            match lists_steps {
+                true => self
+                    .opening(package, deciding)?
+                    .iter()
+                    .for_each(|line| context.tell(&line.paint())),
+                false => self.print_step(package, deciding)?,
+            }
             let origin = prebuilt.map(|origin| {
                 format!("prebuilt: {origin}. Votes do not prove that it matches its source")
             });
@@ -81,9 +85,7 @@ impl Explainer<'_> {
                 self.print_json(&last.action, data)?;
                 exit_code(&last.verdict.outcome)
             }
-            None if !all && !context.json && deciding.is_contested() => {
-                exit_code(&deciding.verdict.outcome)
-            }
+            None if !lists_steps => exit_code(&deciding.verdict.outcome),
             None => {
                 let resolution =
                     call.machine.resolve(&call.judgement(store, None)?, &package.evaluation)?;
@@ -101,24 +103,24 @@ impl Explainer<'_> {
             Some(found) if namesakes::is_long(&found) => {
                 self.hint("run `assize audit diff` to see all differences")
             }
-            Some(_) => {}
-            None if last.is_some() && !all => {
-                self.print_next_step(&deciding.action, &deciding.verdict)?
-            }
-            None => {}
+            // Asking a builder for a vote is useless while the inputs differ.
+            Some(Namesake { maker: Maker::Builder { .. } | Maker::Group { .. }, .. }) => {}
+            _ if lists_steps => {}
+            _ => self.print_next_step(&deciding.action, &deciding.verdict)?,
         }
         Ok(if package.status() == Status::Disputed { Code::Disputed.into() } else { code })
     }
 
-    /// Prints the verdict on a step and its reason. `has_votes` adds the policy and the votes.
-    fn print_opening(
-        &self,
-        package: &JudgedPackage,
-        step: &Step,
-        has_votes: bool,
-    ) -> Result<(), CliError> {
-        let mut details = explain(&step.action, &step.name, &step.verdict);
-        let mut first = details.remove(0);
+    /// Prints the opening, and then the policy and the votes.
+    fn print_step(&self, package: &JudgedPackage, step: &Step) -> Result<(), CliError> {
+        let votes = explain(&step.action, &step.name, &step.verdict).into_iter().skip(1);
+        let mut lines = self.opening(package, step)?.into_iter().chain(votes);
+        Ok(lines.try_for_each(|line| line.print_data())?)
+    }
+
+    /// Returns the verdict on a step, its reason, and the faults of its builders.
+    fn opening(&self, package: &JudgedPackage, step: &Step) -> Result<Vec<Line>, CliError> {
+        let mut first = explain(&step.action, &step.name, &step.verdict).remove(0);
         first.parts.truncate(1);
         if package.is_overruled() {
             let (style, word) = packages::mark(Status::Disputed);
@@ -128,15 +130,17 @@ impl Explainer<'_> {
             Some(root) if package.installed.is_none() => root.name.to_string(),
             _ => Label::new(package, &step.action).package,
         };
-        first.and(format!("  {name}  {}", step.action)).print_data()?;
-        Line::new(packages::reason(package, step)).print_data()?;
+        let mut lines = vec![
+            first.and(format!("  {name}  {}", step.action)),
+            Line::new(packages::reason(package, step)),
+        ];
         let trust = self.call.judgement(self.store, None)?;
         let standings = standings::all(&trust, &findings::contradictions(self.store, &trust)?);
         for name in step.voters().chain(step.dissenters()) {
             let fault = standings.get(name).and_then(BuilderStanding::fault);
-            fault.into_iter().try_for_each(|fault| standings::named(name, fault).print_data())?;
+            lines.extend(fault.map(|fault| standings::named(name, fault)));
         }
-        Ok(details.iter().filter(|_| has_votes).try_for_each(Line::print_data)?)
+        Ok(lines)
     }
 
     /// Looks for a build of the same name that has the missing votes, or that was made here.
@@ -200,7 +204,7 @@ impl Explainer<'_> {
         self.print_json(&root, data)?;
         if !context.json {
             match known {
-                Some((package, step)) => self.print_opening(package, step, true)?,
+                Some((package, step)) => self.print_step(package, step)?,
                 None => explain(&root, &name, verdict).iter().try_for_each(Line::print_data)?,
             }
             let is_shown =

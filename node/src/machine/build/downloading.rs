@@ -126,6 +126,18 @@ impl Call {
         Err(ProjectError::TooManyRounds(read_outputs::ROUNDS_MAX).into())
     }
 
+    /// Downloads the accepted outputs that an evaluation reads, and waits for no votes.
+    pub(crate) fn fetch_reads(&self, project: &Project, attribute: &str) -> Result<FetchPlan> {
+        let request = FetchRequest {
+            evaluation: Evaluation::default(),
+            actions: Vec::new(),
+            policy: self.request.policy.clone(),
+            wait: Duration::ZERO,
+        };
+        let call = self.with_purpose(Purpose::Describe);
+        call.plan_fetch_of(&self.machine.store()?, project, &[attribute.into()], request, |_| {})
+    }
+
     /// Returns the plan as soon as all outputs are accepted, or when the time is up. `on_wait` is
     /// called before the first pause.
     pub fn plan_fetch(

@@ -6,7 +6,7 @@ use attest::judgement::TrustState;
 use eval::{BUILD_FILE, Mode};
 use platform::{paths::Real as _, shell::find_command};
 use protocol::id::{ActionId, NarHash};
-use run::profile::{CURRENT, Installed, Selection};
+use run::profile::{CURRENT, Installed};
 use store::{PrefixMatch, Store};
 
 use crate::machine::{
@@ -111,16 +111,7 @@ impl Finder<'_> {
     fn program(&self, command: &str, place: Place) -> Result<Subject> {
         let listing = Listing { name: command.into(), place };
         let program = listing.program().expect("the callers pass programs");
-        let judge = || listings::judge(self.call, &self.trust()?, &listing);
-        let mut package = judge()?;
-        // The cache may have lost the outputs that the recipe reads. An evaluation gets them again.
-        let Selection { attribute, .. } = &program.from;
-        if package.is_none()
-            && self.call.evaluate(&(&program.from).into(), Some(attribute), Mode::Build).is_ok()
-        {
-            package = judge()?;
-        }
-        if let Some(package) = package {
+        if let Some(package) = listings::judge(self.call, &self.trust()?, &listing)? {
             return Ok(Subject::Package(package));
         }
         self.claimed_output(&Wanted::Output(program.nar), command)

@@ -5,19 +5,18 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
     time::{Duration, Instant},
 };
 
 use attest::judgement::{TrustState, displayed_name};
-use eval::{Evaluation, Mode};
+use eval::Mode;
 use local::tree::Tree;
 use protocol::{id::ActionId, name::Name};
 use run::profile::Installed;
 use store::Store;
 use trust::group::PackageSet;
 
-use super::packages::JudgedPackage;
+use super::packages::{JudgedPackage, Status};
 use crate::{
     machine::{
         Call, Error, Project, ProjectError, Result, notice::Notice, package_name::PackageName,
@@ -102,21 +101,38 @@ pub fn judge(call: &Call, trust: &TrustState, listing: &Listing) -> Result<Optio
         }
         Place::Set(set) => {
             let project = Project::at(call.set_directory(set)?);
-            let (directory, evaluation) = evaluate(call, &project, &listing.name)?;
-            let package = JudgedPackage::new(trust, listing.name.clone(), directory, evaluation)?;
+            let package = judge_attribute(call, trust, &project, &listing.name, &listing.name)?;
             remember_actions(call, listing, &package);
             Ok(Some(package))
         }
     }
 }
 
-/// Returns an incomplete evaluation if the recipe reads outputs that are not here.
-fn evaluate(call: &Call, project: &Project, attribute: &str) -> Result<(PathBuf, Evaluation)> {
-    match call.evaluate(project, Some(attribute), Mode::Build) {
-        Err(Error::Project(ProjectError::NotFetched(needed))) => {
-            Ok((call.project_path(project, false)?, *needed))
-        }
-        evaluated => evaluated,
+/// Downloads the accepted outputs that the recipe reads. Without them, the evaluation is incomplete.
+fn judge_attribute(
+    call: &Call,
+    trust: &TrustState,
+    project: &Project,
+    attribute: &str,
+    name: &str,
+) -> Result<JudgedPackage> {
+    let judge = || {
+        let (directory, evaluation) = match call.evaluate(project, Some(attribute), Mode::Build) {
+            Err(Error::Project(ProjectError::NotFetched(needed))) => {
+                (call.project_path(project, false)?, *needed)
+            }
+            evaluated => evaluated?,
+        };
+        JudgedPackage::new(trust, name.into(), directory, evaluation)
+    };
+    let package = judge()?;
+    if package.status() != Status::Unknown || call.request.offline {
+        return Ok(package);
+    }
+    // If a download fails, the package merely stays without a verdict.
+    match call.fetch_reads(project, attribute) {
+        Err(Error::Interrupted) => Err(Error::Interrupted),
+        _ => judge(),
     }
 }
 
@@ -128,12 +144,11 @@ fn judge_program(
     program: &Installed,
 ) -> Result<Option<JudgedPackage>> {
     let attempt = |call: &Call, trust: &TrustState, project: &Project, attribute: &str| {
-        let (directory, evaluation) = match evaluate(call, project, attribute) {
+        let mut package = match judge_attribute(call, trust, project, attribute, command) {
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(_) => return Ok(None),
-            Ok(evaluated) => evaluated,
+            Ok(package) => package,
         };
-        let mut package = JudgedPackage::new(trust, command.into(), directory, evaluation)?;
         package.installed = Some(program.nar);
         let is_recipe = package.last_step().is_some_and(|last| last.may_give(&program.nar));
         Ok(is_recipe.then_some(package))

@@ -17,7 +17,7 @@ use super::{
     listings::{self, Listing},
     packages::{JudgedPackage, Status},
 };
-use crate::machine::{Call, Error, Result};
+use crate::machine::{Call, Error, Project, Result};
 
 /// Maximum age of a current summary, in seconds. Votes become stale without any new statement.
 const AGE_MAX: u64 = 3600;
@@ -108,7 +108,8 @@ pub fn summarize(
             Err(error @ (Error::Interrupted | Error::Member(_))) => return Err(error),
             Ok(None) | Err(_) => Summary::unknown(),
         };
-        let summary = Summary { state: state.clone(), ..summary };
+        let version = summary.version.or_else(|| listed_version(call, set, &row.listing));
+        let summary = Summary { version, state: state.clone(), ..summary };
         if let Ok(json) = serde_json::to_vec(&summary) {
             call.machine.cache().put(key(&row.listing).as_bytes(), &json);
         }
@@ -118,6 +119,12 @@ pub fn summarize(
         }
     }
     Ok(rows)
+}
+
+/// Returns the version in a set's index, which is known even if nobody has built the package.
+fn listed_version(call: &Call, set: &PackageSet, listing: &Listing) -> Option<String> {
+    let project = Project::at(call.set_directory(set).ok()?);
+    call.indexed(&project, listing.name.trim_matches('"')).ok()??.version
 }
 
 /// Like [`summarize`], for the current set under the group's own policy.

@@ -74,7 +74,11 @@ pub(in crate::dashboard) fn overview(
     let usage = survey.and_then(|survey| survey.usage.as_ref());
     let mut facts = vec![
         Fact::linked("accepted", accepted, "/packages"),
-        Fact::linked("disagreements", board.disagreements(), "/disagreements"),
+        Fact::linked(
+            if board.disagreements() == 1 { "disagreement" } else { "disagreements" },
+            board.disagreements(),
+            "/disagreements",
+        ),
         Fact::linked(
             "builders can vote",
             format!("{voting} of {}", board.standings.len()),

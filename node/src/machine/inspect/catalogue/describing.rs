@@ -1,6 +1,6 @@
 //! Describes one package, and the way in which this machine would get it.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use eval::Mode;
 use net::{control::NodeClient, peers::PeersFile};
@@ -10,8 +10,8 @@ use serde::Serialize;
 use super::Entry;
 use crate::{
     machine::{
-        Call, Error, FetchRequest, PackageError, Project, ProjectError, Result,
-        package_name::PackageName, purpose::Purpose, single_root,
+        Call, Error, PackageError, Project, ProjectError, Result, package_name::PackageName,
+        purpose::Purpose, single_root,
     },
     schedule::peer_archive,
 };
@@ -54,13 +54,7 @@ impl Call {
         let mut entry = self
             .indexed(project, attribute)?
             .unwrap_or_else(|| Entry { name: attribute.into(), ..Entry::default() });
-        let request = FetchRequest {
-            evaluation: Default::default(),
-            actions: vec![],
-            policy: self.request.policy.clone(),
-            wait: Duration::ZERO,
-        };
-        let plan = match call.plan_fetch_of(&store, project, &[attribute.into()], request, |_| {}) {
+        let plan = match call.fetch_reads(project, attribute) {
             Err(Error::Package(PackageError::Download(_))) => Default::default(),
             plan => plan?,
         };
