@@ -155,7 +155,7 @@ fn subject(context: &Context, rebuilder: &Rebuilder, target: &Target) -> Result<
         )));
     } else if package.total > 1 {
         context.tell(&output::plain(&format!(
-            "reproducing one of the {} steps of {title}",
+            "reproducing {title}, as one of the package's {} steps",
             package.total
         )));
     }
