@@ -39,6 +39,8 @@ pub enum Maker {
 pub struct Cause {
     /// The names of the inputs that lead from the last step to the difference.
     pub inputs: Vec<Name>,
+    /// The steps that use [`Cause::step`], beginning with the last one.
+    pub users: Vec<Name>,
     /// The step that has the difference.
     pub step: Name,
     #[serde(flatten)]

@@ -35,7 +35,7 @@ impl<'d> Pair<'d> {
             .filter(|found| matches!(found, ActionResult::Built(_)));
         let Some((one, other)) = between.or_else(|| built.next().zip(built.next())) else {
             return Err(CliError::new(Code::NotFound, "there are no different outputs to compare")
-                .hint("run `assize audit show` with the action to see all results"));
+                .hint("run `assize audit show` to see all results"));
         };
         let name = output.or_else(|| dispute.output(one, other));
         let output_in = |found: &ActionResult| match (found, &name) {
@@ -50,7 +50,7 @@ impl<'d> Pair<'d> {
                 Code::NotFound,
                 "the output is missing from at least one of the two results",
             )
-            .hint("run `assize audit show` with the action to see all results")),
+            .hint("run `assize audit show` to see all results")),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Describes how a build differs from another one of its name.
 
-use difference::{Difference, Side};
+use difference::{Difference, Row, RowKind, Side};
 use node::internal::namesake::{Cause, Change, Maker, Namesake};
 use trust::date::Day;
 
@@ -51,7 +51,7 @@ fn heading(Namesake { name, action, maker, .. }: &Namesake) -> String {
     }
 }
 
-fn describe(Cause { inputs, step, change }: &Cause, maker: &Maker) -> Vec<String> {
+fn describe(Cause { inputs, users, step, change }: &Cause, maker: &Maker) -> Vec<String> {
     let (theirs, ours) = match maker {
         Maker::Builder { builder } => (builder.as_str(), "yours"),
         Maker::Group { .. } => ("the group", "yours"),
@@ -92,11 +92,25 @@ fn describe(Cause { inputs, step, change }: &Cause, maker: &Maker) -> Vec<String
         }
     };
     let mut lines = vec![format!("  {fact}")];
-    lines.extend((inputs.len() > 1).then(|| format!("    by way of the inputs {}", list(inputs))));
+    let users = list(users.iter().rev().map(|user| format!("`{user}`")));
+    lines.extend((!users.is_empty()).then(|| format!("    and so do the steps after it: {users}")));
     lines.extend(details.iter().map(|line| format!("    {line}")));
     lines
 }
 
 fn text(difference: &Difference) -> Vec<String> {
-    difference.to_string().lines().map(Into::into).collect()
+    let line = |Row { depth, kind, text }: Row| {
+        let text = match kind {
+            // The path of an archive that is a single file says nothing.
+            RowKind::Heading if text == "." => return None,
+            RowKind::Heading => text
+                .replace("on the left", "in the other build")
+                .replace("on the right", "in this build"),
+            RowKind::Common => format!(" {text}"),
+            RowKind::Left => format!("-{text}"),
+            RowKind::Right => format!("+{text}"),
+        };
+        Some("  ".repeat(depth) + &text)
+    };
+    difference.rows().into_iter().filter_map(line).collect()
 }

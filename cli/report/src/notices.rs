@@ -1,7 +1,7 @@
 //! The texts of a machine's notices.
 
 use node::internal::{BuildReason, ExtraError, HiddenCommand, Notice, Omission};
-use protocol::id::ActionId;
+use protocol::{id::ActionId, name::Name};
 
 use crate::namesakes;
 
@@ -29,6 +29,13 @@ fn warning(text: impl Into<String>) -> Message {
 fn dispute(action: &ActionId, fact: &str) -> Message {
     let text = format!("{fact}; run `assize audit show {action}`");
     Message { weight: Weight::Doubt(*action), text }
+}
+
+fn step(name: &Name, package: Option<&Name>) -> String {
+    match package {
+        Some(package) => format!("`{package}`'s step `{name}`"),
+        None => format!("`{name}`"),
+    }
 }
 
 /// Returns the lines for a notice.
@@ -66,13 +73,14 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::BuiltAgain(namesake) => {
             return namesakes::brief(namesake).into_iter().map(note).collect();
         }
-        Notice::Disputed { action, name, verdict } => {
-            dispute(action, &format!("`{name}` is {verdict}"))
+        Notice::Disputed { action, name, package, verdict } => {
+            dispute(action, &format!("{} is {verdict}", step(name, *package)))
         }
-        Notice::Dissent { action, name, voters } => {
+        Notice::Dissent { action, name, package, voters } => {
             let voters = voters.join(", ");
             let fact = format!(
-                "`{name}` is disputed: {voters} got other outputs than those that are used here"
+                "{} is disputed: {voters} got other outputs than those that are used here",
+                step(name, *package)
             );
             dispute(action, &fact)
         }
@@ -80,6 +88,7 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::SearchingSet => {
             note("evaluating the group's packages to find names; later commands are faster")
         }
+        Notice::SetWithoutNames(cause) => warning(format!("some builds have no name: {cause}")),
         Notice::SearchUnfinished => {
             note("not all packages of the group were searched; run the command again to go on")
         }

@@ -6,7 +6,7 @@ use node::internal::{
     summaries::Summary,
 };
 use protocol::name::Name;
-use trust::{resolve::OutputSource, roster::SELF};
+use trust::{policy::Dissent, resolve::OutputSource, roster::SELF, verdict::Outcome};
 
 use crate::output::{self, Style};
 
@@ -51,9 +51,16 @@ pub fn reason(package: &JudgedPackage, step: &Step) -> String {
     let dissenters = builders(step.dissenters());
     let is_accepted = |step: &Step| step.verdict.accepted().is_some();
     let is_last = package.last_step().is_some_and(|last| last.action == step.action);
+    let is_held = step.verdict.outcome == Outcome::Disputed
+        && step.verdict.reasoning.dissent == Dissent::Hold
+        && step.verdict.reasoning.rule.met
+        && !dissenters.is_empty();
     let rest = match package.total {
         _ if is_last && package.is_overruled() => {
             ", but the installed program has other bytes".into()
+        }
+        _ if is_held => {
+            format!(", but {dissenters} got other bytes, and under your policy a dissent stops it")
         }
         _ if !dissenters.is_empty() => format!(", but {dissenters} got other bytes"),
         _ if step.outputs.is_none() => String::new(),

@@ -231,7 +231,7 @@ pub fn next_step(verdict: &Verdict, has_node: bool) -> Option<String> {
             }
         }),
         Outcome::Disputed => Some(
-            "run `assize audit diff` to see what differs, and `assize audit reproduce` to find out who is right"
+            "run `assize audit reproduce` to find out who is right, and `assize audit diff` to see what differs"
                 .into(),
         ),
     }

@@ -3,7 +3,7 @@
 use std::{
     fs,
     io::{self, Write as _},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command, ExitCode, Stdio},
     time::{Duration, Instant},
 };
@@ -47,14 +47,18 @@ struct Files {
 impl DashboardCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let home = context.machine.home();
-        let files =
-            Files { address: home.join("dashboard.url"), lock: home.join("dashboard.lock") };
+        let files = Files::new(home);
         if self.serve {
             return serve(context, &files).map(|()| ExitCode::SUCCESS);
         }
         if self.stop {
+            let was_running = files.is_running();
             files.stop()?;
-            context.tell("no dashboard runs without a node");
+            context.tell(if was_running {
+                "stopped"
+            } else {
+                "there is nothing to stop; a node's dashboard ends with the node"
+            });
             return Ok(ExitCode::SUCCESS);
         }
         let url = match NodeClient::connect(home) {
@@ -69,7 +73,16 @@ impl DashboardCommand {
     }
 }
 
+/// Returns `true` if a dashboard runs without a node. It has the store open while it is in use.
+pub(super) fn may_hold_store(home: &Path) -> bool {
+    Files::new(home).is_running()
+}
+
 impl Files {
+    fn new(home: &Path) -> Self {
+        Self { address: home.join("dashboard.url"), lock: home.join("dashboard.lock") }
+    }
+
     fn is_running(&self) -> bool {
         locks::try_hold(&self.lock).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }

@@ -289,6 +289,11 @@ fn gc(context: &Context, store: &Store, dry_run: bool, days: Option<u32>) -> Res
     let older_than = days.map(|days| Duration::from_secs(u64::from(days) * 24 * 3600));
     let waiting = || {
         context.tell("waiting for other commands to end; run `assize status` to see their builds");
+        if super::dashboard::may_hold_store(store.home()) {
+            context.tell(
+                "an open page of the dashboard counts too; `assize dashboard --stop` ends it",
+            );
+        }
         true
     };
     let options = GcOptions { dry_run, keep: BTreeSet::new(), older_than };

@@ -34,8 +34,8 @@ const SCRIPT: &str = include_str!("group_page.js");
 pub struct GroupPage<'p> {
     pub document: &'p Document,
     pub link: &'p Invitation,
+    /// The set's own descriptions, for the packages that have not been judged.
     pub packages: &'p [Match],
-    /// The verdicts, in the order of `packages`.
     pub rows: &'p [Row],
     pub voters: &'p Voters,
     pub standings: &'p Standings,
@@ -44,13 +44,13 @@ pub struct GroupPage<'p> {
 }
 
 pub fn render(state: &GroupPage<'_>) -> String {
-    let GroupPage { document, link, packages, .. } = *state;
+    let GroupPage { document, link, rows: packages, .. } = *state;
     let policy = format!(
         "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-{}'",
         BASE64.encode(&Sha256::digest(SCRIPT))
     );
     let terms = document.terms();
-    let example = packages.first().map_or("NAME".into(), |package| quote(&package.name));
+    let example = packages.first().map_or("NAME".into(), |row| quote(&row.listing.name));
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -120,7 +120,7 @@ impl GroupPage<'_> {
             .min();
         html! {
             p {
-                strong { (accepted.count()) " of " (count(self.packages.len(), "package")) " accepted" }
+                strong { (accepted.count()) " of " (count(self.rows.len(), "package")) " accepted" }
                 @if contested > 0 { ", and " span.error { "builders disagree about " (contested) } }
                 ". This is the view of " (self.own.map_or("the writer of this page", Name::as_str)) " on " (time(attest::now()))
                 @if let Some(oldest) = oldest { ", with verdicts from " (time(oldest)) " or later" }
@@ -158,18 +158,22 @@ impl GroupPage<'_> {
     }
 
     fn packages(&self) -> Markup {
-        let row = |(index, package): (usize, &Match)| {
-            let summary = self.rows.get(index).and_then(|row| row.summary.as_ref());
+        let row = |Row { listing, summary, .. }: &Row| {
+            let (name, summary) = (listing.name.trim_matches('"'), summary.as_ref());
+            let listed = self.packages.iter().find(|package| {
+                package.name == name || package.aliases.iter().any(|alias| alias == name)
+            });
             let (style, word) = match summary.map(|summary| summary.status) {
                 Some(Status::BuiltHere | Status::Untrusted) => mark(Status::Pending),
                 Some(status) => mark(status),
                 None => (Style::Dim, "not judged"),
             };
-            let version = summary
-                .and_then(|summary| summary.version.as_deref())
-                .or(package.version.as_ref().map(Name::as_str));
+            let version = summary.and_then(|summary| summary.version.as_deref());
+            let version = version.or_else(|| listed?.version.as_ref().map(Name::as_str));
+            let description = summary.and_then(|summary| summary.description.as_ref());
+            let description = description.or(listed.map(|package| &package.description));
             html! {
-                td { strong { (Plain(&package.name)) } " " span.dim { (Plain(version.unwrap_or_default())) } }
+                td { strong { (Plain(name)) } " " span.dim { (Plain(version.unwrap_or_default())) } }
                 td {
                     (page::styled(style, word))
                     @if let Some(summary) = summary {
@@ -179,10 +183,10 @@ impl GroupPage<'_> {
                         }
                     }
                 }
-                td { (Plain(&package.description)) }
+                td { @if let Some(description) = description { (Plain(description)) } }
             }
         };
-        let rows = Vec::from_iter(self.packages.iter().enumerate().map(row));
+        let rows = Vec::from_iter(self.rows.iter().map(row));
         html! {
             label hidden { "Search " input #search type="search"; }
             div #list { (page::table("Packages", &["Package", "Verdict", "Description"], &rows)) }

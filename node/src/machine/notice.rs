@@ -53,18 +53,23 @@ pub enum Notice<'n> {
     Disputed {
         action: &'n ActionId,
         name: &'n Name,
+        /// The package, if `name` is one of its earlier steps.
+        package: Option<&'n Name>,
         verdict: &'n Verdict,
     },
     /// These voters have got other outputs than those that a command uses.
     Dissent {
         action: &'n ActionId,
         name: &'n Name,
+        package: Option<&'n Name>,
         voters: &'n [&'n str],
     },
     DissentUnknown(&'n Error),
     /// The group's packages are being evaluated, to find the one that has an action.
     SearchingSet,
     SearchUnfinished,
+    /// A set of the group is not available, so its actions have no names.
+    SetWithoutNames(&'n Error),
 
     // Programs.
     /// A new command has the name of another program on the `PATH`.

@@ -1,5 +1,7 @@
 //! Audits by a user who has only joined and installed, and who runs no node.
 
+use protocol::id::ActionId;
+
 use super::{club::Club, servers::Host};
 
 /// `page PATH` prints the text of a page of Dave's dashboard.
@@ -16,19 +18,31 @@ fn club_with_user() -> Club {
     club
 }
 
-/// Lets Carol replace her vote on the step `part` of `app` with one for the output of `a`.
 fn lie_about_step(club: &Club) {
-    let part = club.ok("alice -q --json why --all app | jq -j '.data.nodes[] | select(.name == \"part\") | .state.accepted.action'").text;
+    let part = club.ok("alice -q --json why --all app | jq -j '.data.nodes[] | select(.name == \"part\") | .state.accepted.action'");
+    lie(club, part.text.parse().unwrap());
+}
+
+fn action_of(club: &Club, attribute: &str) -> ActionId {
+    club.ok(&format!("alice -q build {attribute} --json | jq -j .data[0].action"))
+        .text
+        .parse()
+        .unwrap()
+}
+
+/// Lets Carol claim the output of `a` for an action, and retract any earlier vote on it.
+fn lie(club: &Club, action: ActionId) {
     // An open store would block Carol's commands.
     let store = || club.machine("carol").store();
     let carol = club.ok("carol -q key show").text;
-    let claims = store().claims(&part.parse().unwrap()).unwrap();
+    let claims = store().claims(&action).unwrap();
     let mut statements = claims.iter().map(|signed| signed.statement());
-    let vote = statements.find(|statement| statement.attester.to_string() == carol.trim()).unwrap();
-    club.ok(&format!("carol attest retract {}", vote.seq));
-    let other = club.ok("alice -q build a --json | jq -j .data[0].action").text;
-    let outputs = store().realisation(&other.parse().unwrap()).unwrap().unwrap().outputs;
-    club.machine("carol").attest(part.parse().unwrap(), outputs, None);
+    if let Some(vote) = statements.find(|vote| vote.attester.to_string() == carol.trim()) {
+        club.ok(&format!("carol attest retract {}", vote.seq));
+    }
+    let other = action_of(club, "a");
+    let outputs = store().realisation(&other).unwrap().unwrap().outputs;
+    club.machine("carol").attest(action, outputs, None);
     // Alice learns of the dissent, and supplies her side.
     club.ok("push carol alice");
 }
@@ -43,7 +57,7 @@ fn names_files_and_commands_have_one_verdict() {
         assert!(opening[0].starts_with("accepted  app  act:"), "{}", said.text);
         assert_eq!(
             opening[1],
-            "app 1.0: alice, bob and carol got the same bytes, and all 2 steps from its sources are accepted"
+            "app 1.0: alice, bob and carol got the same bytes, and all 3 steps from its sources are accepted"
         );
     }
     club.ok("cd project; dave why app; dave why b").has("app 1.0: ").has("b: alice and bob got");
@@ -67,7 +81,8 @@ fn disputed_step_is_named_compared_and_settled() {
     club.ok("dave trust list").has("carol  ! outvoted").has("alice  key:");
 
     club.ok("dave audit diff app").has("+++ out (carol").has("-third").has("+first");
-    let said = club.ok("dave audit reproduce app");
+    club.exits(11, "dave fetch app").has("`app`'s step `part` is disputed");
+    let said = club.ok("dave audit reproduce app --no-substitute");
     said.has("alice: got the same result").has("carol: got a different result");
     club.ok("dave trust list; dave group show").has("carol  ✘ wrong").has("✘ carol: wrong");
 
@@ -97,8 +112,10 @@ fn package_that_is_not_installed_gets_its_name_and_recipe_from_the_set() {
 #[test]
 fn program_from_replaced_set_keeps_its_own_verdict() {
     let club = club_with_user();
-    club.ok("sed -i \"s/'1.0'/'2.0'/; s/'third'/'fourth'/\" set/build.jsonnet
-             change --packages set --delay 0s; push alice");
+    club.ok(
+        "sed -i \"s/'1.0'/'2.0'/; s/'third'/'fourth'/; s|/in/program|/in/files|\" set/build.jsonnet
+             change --packages set --delay 0s; push alice",
+    );
     club.ok("dave why app").has("app 1.0: alice, bob and carol");
     club.exits(10, "dave why --builtin app").has("the group has built `app` 1.0 from other inputs");
     club.ok("for who in alice bob; do $who group build app; push $who; done; dave audit diff app")
@@ -122,6 +139,29 @@ fn package_whose_recipe_reads_an_output_is_judged_without_an_installation() {
     let club = Club::new(Host::nginx(""));
     club.found().ok("join dave");
     club.ok(&format!("{PAGE}; page /packages")).has("app 1.0 accepted alice, bob and carol");
+}
+
+#[test]
+fn dissent_about_an_output_that_a_recipe_reads_concerns_its_package() {
+    let club = club_with_user();
+    club.ok(r#"echo '{"dissent": "alarm"}' >alarm.json; change --policy alarm.json; push alice"#);
+    lie(&club, action_of(&club, "plan"));
+    club.ok("dave audit list").has("app 1.0").has("plan").lacks("unnamed");
+    club.ok("dave why app").has("app 1.0 (step plan): ").has("carol got other bytes");
+}
+
+#[test]
+fn packages_in_one_attribute_have_their_own_names_and_verdicts() {
+    let club = Club::new(Host::nginx(""));
+    club.ok("sed -i \"s/^  plan::/  tools: { x: write('one', 'x'), y: write('two', 'y') },\\n&/\" set/build.jsonnet");
+    club.found().ok("join dave");
+    lie(&club, action_of(&club, "tools.y"));
+    club.ok("dave audit list; dave audit list --offline").has("dissent  tools.y  act:");
+    club.exits(11, "dave why tools.y").has("disputed  tools.y");
+    club.exits(2, "dave why tools").has("`assize eval --list tools`");
+    club.ok(&format!("{PAGE}; page /packages")).has("tools.x accepted").has("tools.y disputed");
+    club.ok("cp -r set mine; sed -i \"s/'x')/'z')/\" mine/build.jsonnet");
+    club.exits(10, "dave why -f mine tools.x").has("the group has built `one` from other inputs");
 }
 
 #[test]

@@ -92,7 +92,8 @@ fn fork_before_a_later_checkpoint_is_proved() {
         "rm -rf {home:?}; mv before {home:?}; delete carol/heads; delete carol/$(feed carol)"
     ));
     grow(&club, 9000..17_500);
-    club.ok("carol attest publish --force; push carol; dave group show").has("carol: ineligible");
+    club.ok("carol attest publish --force; push carol; dave group show")
+        .has("carol: cannot vote: equivocated");
 }
 
 #[test]

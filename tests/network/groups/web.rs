@@ -195,9 +195,8 @@ fn mirror_suits_static_hosts() {
     club.ok("get alice/")
         .has(link.trim())
         .has("alice must agree")
-        .has(" 1.0")
-        .has("&lt;script")
-        .lacks("<script");
+        .has(">1.0<")
+        .has("<td>&lt;script&gt;</td>");
     club.ok("mkdir site; echo mine >site/index.html; alice -q push site --archives none; cat site/index.html; ls site").has("mine").lacks("404.html");
 }
 

@@ -11,7 +11,7 @@ use node::{
     sets::LOCK_FILE,
     shell::quote,
 };
-use protocol::{key::AttesterKey, name::Name};
+use protocol::{key::AttesterKey, name::Name, plain::escape_line};
 
 use super::{described, execution_error, parts::open_error};
 use crate::{
@@ -118,7 +118,11 @@ impl From<ProjectError> for CliError {
             ProjectError::NotFetched(_) => with(Code::Evaluation),
             ProjectError::SourceChanged(_) => with(Code::Failed)
                 .hint("run the command again when no other program is changing the file"),
-            ProjectError::SeveralInProject(_) | ProjectError::Several { .. } => {
+            ProjectError::Several { ref attribute, .. } => {
+                let list = escape_line(&format!("assize eval --list {}", quote(attribute)));
+                with(Code::Usage).hint(format!("run `{list}` to list them"))
+            }
+            ProjectError::SeveralInProject(_) => {
                 with(Code::Usage).hint("run `assize eval --list` to list the attributes")
             }
         }

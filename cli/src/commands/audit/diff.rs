@@ -21,7 +21,7 @@ use trust::{
 };
 use web::dashboard::page;
 
-use super::target::{Target, TargetArgs};
+use super::target::{Target, TargetArgs, among_builders};
 
 /// Maximum size of a source that is downloaded to explain a difference, in bytes.
 const DOWNLOAD_BYTES_MAX: u64 = 1 << 30;
@@ -56,9 +56,12 @@ impl Diff {
         let store = context.machine.store()?;
         let call = context.call();
         let target = self.target.find(context, &store)?;
-        let has_sides =
-            |action| target.trust.dispute(&action).is_ok_and(|dispute| dispute.sides.len() > 1);
-        if !target.action.is_some_and(has_sides)
+        let is_about_outputs = |dispute: Dispute| {
+            dispute.sides.len() > 1
+                && (self.target.is_action() || among_builders(&dispute).is_some())
+        };
+        let dispute = target.action.map(|action| target.trust.dispute(&action)).transpose()?;
+        if !dispute.is_some_and(is_about_outputs)
             && self.between.is_empty()
             && self.html.is_none()
             && compare_inputs(context, &store, &target)?
@@ -153,6 +156,6 @@ fn claimed_result<'d>(
         .last();
     found.ok_or_else(|| {
         CliError::new(Code::NotFound, format!("`{attester}` has no result for this action"))
-            .hint("run `assize audit show` with the action to see all results")
+            .hint("run `assize audit show` to see all results")
     })
 }

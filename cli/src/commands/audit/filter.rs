@@ -30,6 +30,9 @@ pub(crate) struct Filter {
     /// Only disagreements of this severity or worse
     #[arg(long, value_name = "SEVERITY")]
     severity: Option<SeverityArg>,
+    /// Run without network access
+    #[arg(long)]
+    offline: bool,
 }
 
 fn day(text: &str) -> Result<Day, String> {

@@ -11,7 +11,7 @@ use std::{
 
 use node::{
     internal::{listings::Label, reproducing},
-    machine::Reach,
+    machine::{BuildOptions, Reach},
     rebuild::{RebuildError, Rebuilder, Subject},
 };
 use protocol::{id::ActionId, name::Name, trace::Trace};
@@ -47,6 +47,9 @@ pub(crate) struct Reproduce {
     /// Also ask rebuilders for their votes, which may arrive later
     #[arg(long, conflicts_with = "offline")]
     ask: bool,
+    /// Build all inputs of the step here, even those that trusted builders agree on
+    #[arg(long = "no-substitute")]
+    builds_inputs: bool,
     /// Number of times to execute the build
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     times: u32,
@@ -73,7 +76,8 @@ impl Reproduce {
         let (node, _local) = call.node(&store, Reach::LocalNetwork)?;
         let limits = context.machine.config()?.watch.limits;
         let rebuilder = call.rebuilder(&store, node.clone(), limits)?;
-        let subject = subject(context, &rebuilder, &target)?;
+        let options = BuildOptions { no_substitute: self.builds_inputs, ..BuildOptions::default() };
+        let subject = subject(context, &rebuilder, &target, &options)?;
         let action = *subject.id();
         if self.ask
             && let Some(node) = &node
@@ -135,7 +139,12 @@ impl Reproduce {
 }
 
 /// Returns the action with its recipe, and gets the inputs of a package's step.
-fn subject(context: &Context, rebuilder: &Rebuilder, target: &Target) -> Result<Subject, CliError> {
+fn subject(
+    context: &Context,
+    rebuilder: &Rebuilder,
+    target: &Target,
+    options: &BuildOptions,
+) -> Result<Subject, CliError> {
     let call = context.call();
     let step = target.package.as_ref().and_then(|package| match target.action {
         Some(action) => Some((package, package.step_with_action(&action)?.derivation)),
@@ -147,7 +156,7 @@ fn subject(context: &Context, rebuilder: &Rebuilder, target: &Target) -> Result<
             .block_on(rebuilder.find(action))?
             .map_err(|error| rebuild_error(&action, &error));
     };
-    let subject = reproducing::prepare(&call, rebuilder.store(), package, &step)?;
+    let subject = reproducing::prepare(&call, rebuilder.store(), package, &step, options)?;
     let title = packages::title(&Label::new(package, &target.action.unwrap_or(*subject.id())));
     if target.action.is_some_and(|action| action != *subject.id()) {
         context.tell(&output::plain(&format!(

@@ -14,6 +14,9 @@ use super::target::TargetArgs;
 pub(crate) struct Show {
     #[command(flatten)]
     target: TargetArgs,
+    /// Run without network access
+    #[arg(long)]
+    offline: bool,
 }
 
 impl Show {

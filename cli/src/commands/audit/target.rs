@@ -14,6 +14,7 @@ use node::{
 use protocol::id::ActionId;
 use report::{Context, exit::CliError, internal::findings::Finding};
 use store::Store;
+use trust::audit::{Dispute, Severity};
 
 use crate::args::ProjectArgs;
 
@@ -35,6 +36,10 @@ pub(super) struct Target {
 }
 
 impl TargetArgs {
+    pub(super) fn is_action(&self) -> bool {
+        self.target.starts_with("act:")
+    }
+
     pub(super) fn find(&self, context: &Context, store: &Arc<Store>) -> Result<Target, CliError> {
         let call = context.call();
         let subject = subjects::find(&call, store, &self.project.get(), &self.target)?;
@@ -48,6 +53,11 @@ impl TargetArgs {
         };
         Ok(Target { trust, package, action })
     }
+}
+
+/// Returns the severity of a disagreement, unless only unknown keys cause it.
+pub(super) fn among_builders(dispute: &Dispute) -> Option<Severity> {
+    dispute.severities.first().copied().filter(|severity| *severity != Severity::UnknownKeys)
 }
 
 /// Returns the first step about which builders disagree, or else the last one.
@@ -65,7 +75,7 @@ fn first_disputed(
         .filter(|step| is_unusual(step) || contradicted.binary_search(&step.action).is_ok());
     let mut gravest = None;
     for (position, step) in suspects.enumerate() {
-        let severity = trust.dispute(&step.action)?.severities.first().copied();
+        let severity = among_builders(&trust.dispute(&step.action)?);
         gravest = gravest
             .into_iter()
             .chain(severity.map(|severity| (severity, position, step.action)))

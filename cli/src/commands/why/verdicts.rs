@@ -35,7 +35,7 @@ use super::steps::{by_cluster, print_all};
 /// Maximum size of a source that is downloaded to explain a difference, in bytes.
 const DOWNLOAD_BYTES_MAX: u64 = 32 << 20;
 
-const AUDIT_HINT: &str = "run `assize audit diff` to see what differs, and `assize audit reproduce` to find out who is right";
+const AUDIT_HINT: &str = "run `assize audit reproduce` to find out who is right, and `assize audit diff` to see what differs";
 
 pub(super) struct Explainer<'e> {
     pub(super) context: &'e Context,
@@ -126,10 +126,7 @@ impl Explainer<'_> {
             let (style, word) = packages::mark(Status::Disputed);
             first = Line::styled(style, word);
         }
-        let name = match package.root() {
-            Some(root) if package.installed.is_none() => root.name.to_string(),
-            _ => Label::new(package, &step.action).package,
-        };
+        let name = Label::new(package, &step.action).package;
         let mut lines = vec![
             first.and(format!("  {name}  {}", step.action)),
             Line::new(packages::reason(package, step)),

@@ -18,6 +18,7 @@ pub fn prepare(
     store: &Arc<Store>,
     package: &JudgedPackage,
     step: &DerivationId,
+    options: &BuildOptions,
 ) -> Result<Subject> {
     let derivation = package.derivation(step);
     call.machine.add_sources(store, &package.evaluation)?;
@@ -32,8 +33,7 @@ pub fn prepare(
     let mut inputs = BTreeMap::new();
     if !roots.is_empty() {
         let evaluation = Evaluation { roots, ..package.evaluation.clone() };
-        inputs =
-            call.build(store, &package.directory, &evaluation, &BuildOptions::default())?.roots;
+        inputs = call.build(store, &package.directory, &evaluation, options)?.roots;
     }
     let action = derivation
         .resolve(|input, output| {

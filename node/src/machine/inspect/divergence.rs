@@ -71,6 +71,7 @@ pub(super) struct Comparer<'c> {
 #[derive(Default)]
 struct Trail {
     inputs: Vec<Name>,
+    users: Vec<Name>,
     causes: Vec<Cause>,
     steps: usize,
     /// The pairs of inputs that have been compared. Many steps share one source.
@@ -79,7 +80,12 @@ struct Trail {
 
 impl Trail {
     fn add(&mut self, step: &Name, change: Change) {
-        self.causes.push(Cause { inputs: self.inputs.clone(), step: step.clone(), change });
+        self.causes.push(Cause {
+            inputs: self.inputs.clone(),
+            users: self.users.clone(),
+            step: step.clone(),
+            change,
+        });
     }
 
     fn is_full(&self) -> bool {
@@ -170,10 +176,13 @@ impl Comparer<'_> {
             return Ok(true);
         }
         let input = trail.inputs.last().unwrap_or(step).clone();
-        if let (Some(left), Some(right)) = (left.producer, right.producer)
-            && self.compare_steps(left, right, &input, trail)?
-        {
-            return Ok(true);
+        if let (Some(left), Some(right)) = (left.producer, right.producer) {
+            trail.users.push(step.clone());
+            let is_explained = self.compare_steps(left, right, &input, trail)?;
+            trail.users.pop();
+            if is_explained {
+                return Ok(true);
+            }
         }
         let (Some(left_nar), Some(right_nar)) = (left.nar, right.nar) else { return Ok(false) };
         let mut sources = self.evaluation.sources.iter();

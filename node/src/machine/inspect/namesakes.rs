@@ -88,8 +88,7 @@ impl Search<'_> {
     pub fn in_group(&self, package: &JudgedPackage) -> Result<Option<Namesake>> {
         let Some(root) = package.root() else { return Ok(None) };
         let is_namesake = |name: &str| name == root.attribute || name == root.name.as_str();
-        let sets = listings::sets(self.call)?;
-        for listing in sets.iter().flat_map(listings::in_set) {
+        for listing in listings::in_all_sets(&self.call.unattended())? {
             if is_namesake(&listing.name)
                 && let Ok(Some(other)) =
                     listings::judge(&self.call.unattended(), self.trust, &listing)

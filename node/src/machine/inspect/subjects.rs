@@ -1,6 +1,6 @@
 //! Finds what the user asks about in an audit: a package, a command, a file, an output or an action.
 
-use std::{path::Path, sync::Arc};
+use std::{io, path::Path, sync::Arc};
 
 use attest::judgement::TrustState;
 use eval::{BUILD_FILE, Mode};
@@ -71,6 +71,10 @@ pub fn find(call: &Call, store: &Arc<Store>, project: &Project, text: &str) -> R
     let error = match finder.attribute(project, text) {
         Err(error) if path.is_file() && (is_path || error.is_missing()) => {
             return finder.file(path);
+        }
+        Err(_) if path.is_dir() && text.contains(['/', '\\']) => {
+            let source = io::Error::other("it is a directory; name a file in it");
+            return Err(Error::Unreadable { path: path.into(), source });
         }
         Err(error) if error.is_missing() => error,
         found => return found,

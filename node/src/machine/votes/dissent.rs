@@ -24,6 +24,18 @@ use crate::{
     provenance::JudgedProvenance,
 };
 
+/// The name of a step, and that of its package if it is not the last step.
+struct Place<'p> {
+    name: &'p Name,
+    package: Option<&'p Name>,
+}
+
+impl<'p> From<&'p Name> for Place<'p> {
+    fn from(name: &'p Name) -> Self {
+        Self { name, package: None }
+    }
+}
+
 impl Call {
     /// Reports the known dissent about a finished build and its dependencies. Asks nobody.
     pub(crate) fn check_dissent(
@@ -77,7 +89,7 @@ impl Call {
         let voted = verdict.reasoning.sides.iter().map(|side| &side.outputs);
         let mut all = known.iter().map(|(outputs, _)| outputs).chain(voted);
         let used = all.find(|outputs| outputs.values().any(|output| output.nar == nar));
-        self.machine.report_verdict(name, &origin.action, used, &verdict);
+        self.machine.report_verdict(name.into(), &origin.action, used, &verdict);
         let judged = self.judge_provenance(&store, None, &trust, origin.action)?;
         self.machine.report_provenance(&store, &judged)
     }
@@ -85,15 +97,18 @@ impl Call {
 
 impl Machine {
     pub(crate) fn report_dissent(&self, resolution: &Resolution) {
+        let roots = Vec::from_iter(resolution.nodes.iter().filter(|node| node.root));
         for node in &resolution.nodes {
+            let package = roots.first().filter(|_| roots.len() == 1 && !node.root);
+            let place = Place { name: &node.name, package: package.map(|root| &root.name) };
             match &node.state {
                 NodeState::Accepted { by, action, outputs, verdict }
                     if *by == OutputSource::Local || verdict.reasoning.alarm =>
                 {
-                    self.report_verdict(&node.name, action, Some(outputs), verdict);
+                    self.report_verdict(place, action, Some(outputs), verdict);
                 }
                 NodeState::Execute { action, verdict } => {
-                    self.report_verdict(&node.name, action, None, verdict)
+                    self.report_verdict(place, action, None, verdict)
                 }
                 NodeState::Accepted { .. } | NodeState::Blocked { .. } => {}
             }
@@ -104,9 +119,9 @@ impl Machine {
     pub(crate) fn report_provenance(&self, store: &Store, judged: &JudgedProvenance) -> Result<()> {
         for (action, verdict) in &judged.verdicts {
             if let Some(built) = store.realisation(action)? {
-                self.report_verdict(&built.name, action, Some(&built.outputs), verdict);
+                self.report_verdict((&built.name).into(), action, Some(&built.outputs), verdict);
             } else if verdict.reasoning.alarm || verdict.accepted().is_none() {
-                self.report_verdict(&Name::unknown(), action, verdict.accepted(), verdict);
+                self.report_verdict((&Name::unknown()).into(), action, verdict.accepted(), verdict);
             }
         }
         Ok(())
@@ -114,7 +129,7 @@ impl Machine {
 
     fn report_verdict(
         &self,
-        name: &Name,
+        Place { name, package }: Place<'_>,
         action: &ActionId,
         used: Option<&Outputs>,
         verdict: &Verdict,
@@ -127,9 +142,9 @@ impl Machine {
         let voters =
             Vec::from_iter(others.flat_map(|side| &side.votes).map(|vote| vote.voter.as_str()));
         if !voters.is_empty() {
-            self.tell(Notice::Dissent { action, name, voters: &voters });
+            self.tell(Notice::Dissent { action, name, package, voters: &voters });
         } else if verdict.outcome == Outcome::Disputed {
-            self.tell(Notice::Disputed { action, name, verdict });
+            self.tell(Notice::Disputed { action, name, package, verdict });
         }
     }
 }

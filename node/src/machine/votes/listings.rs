@@ -9,7 +9,7 @@ use std::{
 };
 
 use attest::judgement::{TrustState, displayed_name};
-use eval::Mode;
+use eval::{Attribute, Mode};
 use local::tree::Tree;
 use protocol::{id::ActionId, name::Name};
 use run::profile::Installed;
@@ -29,6 +29,9 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Time after which a search is announced.
 const SEARCH_GRACE: Duration = Duration::from_secs(2);
+
+/// Maximum depth of the objects in which a set's packages are listed one by one.
+const NESTING_MAX: usize = 4;
 
 /// A package that has not been evaluated yet.
 #[derive(Clone)]
@@ -70,14 +73,82 @@ pub fn programs(call: &Call) -> Result<Vec<Listing>> {
     Ok(all)
 }
 
-/// Returns the packages that the members build in a set.
+/// Returns the attributes that the members build in a set. One may contain several packages.
 pub fn in_set(set: &PackageSet) -> impl Iterator<Item = Listing> {
     let place = Place::Set(PackageSet { attributes: Vec::new(), ..set.clone() });
     set.attributes.iter().map(move |name| Listing { name: name.clone(), place: place.clone() })
 }
 
+/// Like [`in_set`], with one listing for each package. Downloads the set if necessary.
+pub fn packages_in(call: &Call, set: &PackageSet) -> Result<Vec<Listing>> {
+    let key = format!("packages {} {:?}", set.nar, set.attributes);
+    let cache = call.machine.cache();
+    let cached = cache.get(key.as_bytes()).and_then(|json| serde_json::from_slice(&json).ok());
+    let project = Project::at(call.set_directory(set)?);
+    let attributes = match cached {
+        Some(attributes) => attributes,
+        None => {
+            let objects =
+                fields(call, &project, "")?.into_iter().filter(|field| field.kind == "object");
+            let objects = BTreeSet::from_iter(objects.map(|field| field.path));
+            let mut attributes = Vec::new();
+            for attribute in &set.attributes {
+                let inner = match objects.contains(attribute) {
+                    true => packages_below(call, &project, attribute, NESTING_MAX)?,
+                    false => Vec::new(),
+                };
+                attributes.extend(inner.is_empty().then(|| attribute.clone()));
+                attributes.extend(inner);
+            }
+            cache.put(key.as_bytes(), serde_json::json!(attributes).to_string().as_bytes());
+            attributes
+        }
+    };
+    Ok(in_set(&PackageSet { attributes, ..set.clone() }).collect())
+}
+
+fn packages_below(
+    call: &Call,
+    project: &Project,
+    object: &str,
+    depth: usize,
+) -> Result<Vec<String>> {
+    let mut found = Vec::new();
+    for field in fields(call, project, object)? {
+        match field.kind.as_str() {
+            "derivation" | "output" => found.push(field.path),
+            "object" if depth > 1 => {
+                found.extend(packages_below(call, project, &field.path, depth - 1)?)
+            }
+            _ => {}
+        }
+    }
+    Ok(found)
+}
+
+/// Returns nothing for an object that cannot be evaluated. Its verdict will show that.
+fn fields(call: &Call, project: &Project, object: &str) -> Result<Vec<Attribute>> {
+    match call.within_store().evaluate(project, Some(object), Mode::List) {
+        Ok((_, evaluation)) => Ok(evaluation.attributes),
+        Err(Error::Interrupted) => Err(Error::Interrupted),
+        Err(_) => Ok(Vec::new()),
+    }
+}
+
+/// Returns the packages of all [`sets`]. Reports a set that is not available.
+pub(crate) fn in_all_sets(call: &Call) -> Result<Vec<Listing>> {
+    let mut all = Vec::new();
+    for set in sets(call)? {
+        match packages_in(&call.unattended(), &set) {
+            Ok(listings) => all.extend(listings),
+            Err(cause) => call.machine.tell(Notice::SetWithoutNames(&cause)),
+        }
+    }
+    Ok(all)
+}
+
 /// Returns the group's current set, the waiting one, and the replaced ones that are still here.
-pub(crate) fn sets(call: &Call) -> Result<Vec<PackageSet>> {
+fn sets(call: &Call) -> Result<Vec<PackageSet>> {
     let Some(membership) = call.machine.group_file().read()? else { return Ok(Vec::new()) };
     let latest = membership.chain.current();
     let store = call.machine.store()?;
@@ -182,29 +253,29 @@ pub fn search(
     mut wanted: BTreeSet<ActionId>,
     mut found: impl FnMut(JudgedPackage, Vec<ActionId>),
 ) -> Result<()> {
+    let quiet = call.unattended();
+    let mut look_at = |listing: &Listing, wanted: &mut BTreeSet<ActionId>| {
+        // One broken package must not hide the names in the others.
+        let Ok(Some(package)) = judge(&quiet, trust, listing) else { return };
+        let actions = package.steps.iter().map(|step| step.action);
+        let here = Vec::from_iter(actions.filter(|action| wanted.remove(action)));
+        if !here.is_empty() {
+            found(package, here);
+        }
+    };
+    // A damaged generation must not stop an audit.
+    for listing in programs(call).unwrap_or_default() {
+        if !wanted.is_empty() {
+            look_at(&listing, &mut wanted);
+        }
+    }
     if wanted.is_empty() {
         return Ok(());
     }
-    let begun = Instant::now();
-    let quiet = call.unattended();
-    let sets = sets(call)?;
     let mut has_told = false;
-    let mut in_sets = Vec::from_iter(sets.iter().flat_map(in_set));
-    in_sets.retain(|listing| {
-        remembered_actions(call, listing)
-            .is_none_or(|known| !known.is_complete || known.has_any(&wanted))
-    });
-    // Packages that lack votes are judged each time, so they must not use up the time.
-    in_sets.sort_by_cached_key(|listing| match remembered_actions(call, listing) {
-        Some(known) if known.has_any(&wanted) => 0,
-        None => 1,
-        Some(_) => 2,
-    });
-    // A damaged generation must not stop an audit.
-    for listing in programs(call).unwrap_or_default().into_iter().chain(in_sets) {
-        if wanted.is_empty() {
-            break;
-        }
+    let candidates = candidates(call, &wanted)?;
+    let begun = Instant::now();
+    for listing in candidates {
         if begun.elapsed() > SEARCH_TIMEOUT {
             call.machine.tell(Notice::SearchUnfinished);
             break;
@@ -212,15 +283,27 @@ pub fn search(
         if begun.elapsed() > SEARCH_GRACE && !std::mem::replace(&mut has_told, true) {
             call.machine.tell(Notice::SearchingSet);
         }
-        // One broken package must not hide the names in the others.
-        let Ok(Some(package)) = judge(&quiet, trust, &listing) else { continue };
-        let actions = package.steps.iter().map(|step| step.action);
-        let here = Vec::from_iter(actions.filter(|action| wanted.remove(action)));
-        if !here.is_empty() {
-            found(package, here);
+        look_at(&listing, &mut wanted);
+        if wanted.is_empty() {
+            break;
         }
     }
     Ok(())
+}
+
+/// Returns the group's packages that may have one of the actions, with the likeliest first.
+fn candidates(call: &Call, wanted: &BTreeSet<ActionId>) -> Result<Vec<Listing>> {
+    let (mut certain, mut unknown, mut incomplete) = (Vec::new(), Vec::new(), Vec::new());
+    for listing in in_all_sets(call)? {
+        match remembered_actions(call, &listing) {
+            Some(known) if known.has_any(wanted) => certain.push(listing),
+            Some(known) if known.is_complete => {}
+            // These are judged in each search, so they must not use up the time.
+            Some(_) => incomplete.push(listing),
+            None => unknown.push(listing),
+        }
+    }
+    Ok([certain, unknown, incomplete].concat())
 }
 
 /// Returns the key of a package's actions in the cache. They depend on this store's votes.

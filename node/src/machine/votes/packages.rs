@@ -281,19 +281,22 @@ impl JudgedPackage {
     }
 }
 
-/// Returns the derivations that the roots need, each after its inputs.
+/// Returns the derivations that the roots need or the recipe has read, each after its inputs.
 fn inputs_first(evaluation: &Evaluation) -> Result<Vec<DerivationId>, ResolveError<LookupError>> {
-    let graph = Graph::new(&evaluation.derivations, &roots(evaluation))?;
+    let all = evaluation.derivations.keys().copied().collect();
+    let graph = Graph::new(&evaluation.derivations, &all)?;
     let nodes = graph.nodes();
     let mut waiting = Vec::from_iter(nodes.iter().map(|node| node.dependencies.len()));
     let mut ready = Vec::from_iter((0..nodes.len()).filter(|index| waiting[*index] == 0));
     let mut order = Vec::with_capacity(nodes.len());
     while let Some(index) = ready.pop() {
-        order.push(nodes[index].id);
+        order.push(&nodes[index]);
         for dependent in &nodes[index].dependents {
             waiting[*dependent] -= 1;
             ready.extend((waiting[*dependent] == 0).then_some(*dependent));
         }
     }
-    Ok(order)
+    let roots = roots(evaluation);
+    order.sort_by_key(|node| node.dependents.is_empty() && roots.contains(&node.id));
+    Ok(order.iter().map(|node| node.id).collect())
 }

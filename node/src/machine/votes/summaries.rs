@@ -25,6 +25,7 @@ const AGE_MAX: u64 = 3600;
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Summary {
     pub version: Option<String>,
+    pub description: Option<String>,
     pub status: Status,
     /// The builders that agree in all steps.
     pub builders: Vec<Name>,
@@ -41,6 +42,7 @@ impl Summary {
         let contested = package.deciding_step().filter(|step| step.is_contested());
         Self {
             version: package.version().map(Into::into),
+            description: package.root().and_then(|root| root.description.clone()),
             status: package.status(),
             builders: package.builders().into_iter().cloned().collect(),
             dissenters: contested.iter().flat_map(|step| step.dissenters()).cloned().collect(),
@@ -53,6 +55,7 @@ impl Summary {
     pub fn unknown() -> Self {
         Self {
             version: None,
+            description: None,
             status: Status::Unknown,
             builders: Vec::new(),
             dissenters: Vec::new(),
@@ -93,7 +96,7 @@ pub fn summarize(
         });
         Row { listing, summary, is_current }
     };
-    let mut rows = Vec::from_iter(listings::in_set(set).map(cached));
+    let mut rows = Vec::from_iter(listings::packages_in(call, set)?.into_iter().map(cached));
     let disputed: BTreeSet<ActionId> = store.disputed_actions()?.into_iter().collect();
     let mut outdated = Vec::from_iter(rows.iter_mut().filter(|row| !row.is_current));
     // A package with a new dissent must not keep its old verdict for lack of time.
