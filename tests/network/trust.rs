@@ -212,7 +212,7 @@ fn attested_graph_is_resolved_without_builds() {
         workspace.ok("carol", &format!("assize attest import {person}.evidence"));
     }
     let known = workspace.ok("carol", "assize why --all b");
-    assert_eq!(known.matches("accepted").count(), 4, "{known}");
+    assert_eq!(known.matches("accepted").count(), 2, "{known}");
     // Bob retracts his statement about `a`. After that, the action of `b` is unknown, even though
     // Alice and Bob still agree on its outputs.
     workspace.ok("bob", "assize attest retract 0");

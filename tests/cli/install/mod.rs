@@ -214,9 +214,9 @@ fn namesake_on_the_path_is_named() {
     shell.sandbox.write_program("x", &exiting(1));
     let native = "mkdir -p native; touch native/{x,y}; PATH=$PATH:$PWD/native";
     let said = shell.ok(&format!("{native}; assize install -f . x 2>&1"));
-    assert!(said.contains("/native/x`") && !said.contains("warning"), "{said}");
+    assert!(said.contains("warning: `x` hides") && said.contains("/native/x`"), "{said}");
     let said = shell.ok(&format!("{native}; assize install -f . x --as y 2>&1"));
-    assert!(said.contains("warning: the package `x`") && said.contains("/native/y`"), "{said}");
+    assert!(said.contains("from the package `x`") && said.contains("/native/y`"), "{said}");
 }
 
 #[test]
