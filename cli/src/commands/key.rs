@@ -40,7 +40,7 @@ use crate::passphrase::passphrase;
 #[command(after_help = examples!("assize key show", "assize key show --json"))]
 pub(crate) enum KeyCommand {
     /// Print the public key, which others need in order to trust your builds
-    #[command(after_help = examples!("assize key show", "assize key show --json", "assize key show --pem"))]
+    #[command(after_help = examples!("assize key show", "assize key show --pem"))]
     Show {
         /// Builder: a name from `assize trust list`, `self`, or a key [default: self]
         #[arg(value_name = "NAME|key:…")]

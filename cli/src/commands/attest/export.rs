@@ -30,8 +30,7 @@ use crate::{args::ProjectArgs, evidence_file::export_feeds};
 #[command(
     after_help = examples!(
         "assize attest export -o builds.evidence",
-        "assize attest export --in-toto lua -o lua.intoto.json",
-        "assize attest export --summary lua --sigstore -o lua.sigstore.json"
+        "assize attest export --in-toto lua -o lua.intoto.json"
     ),
     group = clap::ArgGroup::new("envelope").args(["in_toto", "provenance", "summary"]).conflicts_with_all(["from", "package"]),
 )]
