@@ -192,11 +192,9 @@ fn mirror_suits_static_hosts() {
     club.ok("dave join $(cat link) -y; dave fetch big -o out; cmp out/it set/noise")
         .lacks("warning");
     let link = club.ok("cat link").text;
-    club.ok("get alice/")
-        .has(link.trim())
-        .has("alice must agree")
-        .has(">1.0<")
-        .has("<td>&lt;script&gt;</td>");
+    let page = club.ok("get alice/");
+    page.has(link.trim()).has("alice must agree").has(">1.0<").has("<td>&lt;script&gt;</td>");
+    assert_eq!(page.text.matches("<script").count(), 1, "only the page's own script may run");
     club.ok("mkdir site; echo mine >site/index.html; alice -q push site --archives none; cat site/index.html; ls site").has("mine").lacks("404.html");
 }
 
