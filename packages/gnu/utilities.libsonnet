@@ -1,7 +1,11 @@
 // Programs whose purpose is to start others.
 function(assize, packages)
   local sh = packages.sh;
-  local installed = { cc+:: { layerObjects:: packages.cc { largeBuffers:: false }.layerObjects } };
+  local installed = {
+    cc+:: { layerObjects:: packages.cc { largeBuffers:: false }.layerObjects },
+    // Most scripts name these two, which need no approval.
+    access:: { env: ['HOME', 'PWD'] },
+  };
   local check(package, script, inputs={}) = sh.run({ name: package.name + '-check', inputs: inputs { package: package }, script: script });
   local gnu(project) = sh.program {
     license:: 'GPL-3.0-or-later',

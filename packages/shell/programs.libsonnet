@@ -6,7 +6,9 @@ function(assize, packages)
     local this = self,
     // A larger buffer would take more of a shared stdin.
     cc:: packages.frozen.cc { fullLibc:: true, setjmp:: true, largeBuffers:: false },
-    objects+:: [this.cc.object({ name: 'begin', src: assize.source('process'), file: 'begin.c' })],
+    objects+:: [this.cc.object({ name: it, src: assize.source('process'), file: it + '.c' }) for it in ['begin', 'lookups']],
+    add:: { process: assize.source('process') },
+    flags:: ['-include', 'process/lookups.h'],
   };
 
   local utilities = unix.paths('coreutils/%s', |||
@@ -33,46 +35,13 @@ function(assize, packages)
       commands:: { [name]: name for path in utilities for name in [std.split(path, '/')[1]] if !std.member(name, '_') && name != 'bbunzip' } +
                  { [it + 'sum']: 'md5_sha1_sum' for it in words('md5 sha1 sha256 sha512') } +
                  { sh: 'ash', bash: 'ash', egrep: 'grep', fgrep: 'grep', unexpand: 'expand', base64: 'baseNUM' } +
-                 { gunzip: 'gunzip', zcat: 'gunzip' } + { [it]: it for it in words('hostname id nproc whoami') },
-      add:: { '.': assize.source('busybox') },
+                 { gunzip: 'gunzip', zcat: 'gunzip' } + { [it]: it for it in words('hostname id nproc timeout whoami') },
+      add+:: { '.': assize.source('busybox') },
       config:: { [it + '.h']: '' for it in words('NUM_APPLETS sys/statfs') } + {
         'applets.h': std.lines(['APPLET("%s", %s_main)' % [it, this.commands[it]] for it in std.objectFields(this.commands)]),
         'common_bufsiz.h': 'enum { COMMON_BUFSIZE = 1024 };\nextern char bb_common_bufsiz1[];\n#define setup_common_bufsiz()\n',
       },
-      edits:: {
-        'shell/ash.c': [
-          // The caller forks. A child's errors must not unwind that frame, so it gets a handler of its own.
-          ['\tpid = fork();', '\tpid = forked;'],
-          ['\nforkshell(struct', '\n(forkshell)(struct'],
-          ['static int forkshell(struct job *, union node *, int);', |||
-            static int (forkshell)(struct job *, union node *, int), forked;
-            static void exitreset(void);
-            #define forkshell(...) ({ \
-              struct jmploc *handler = alloca(sizeof *handler); \
-              if (!(forked = fork())) { \
-                if (setjmp(handler->loc)) exitreset(), exitshell(); \
-                exception_handler = handler; \
-              } \
-              forkshell(__VA_ARGS__); })
-          |||],
-          // A trap for ERR must know the line of a pipeline, and the file that `.` is reading.
-          ['pipelen++;', 'if (pipelen++, lp->n->type == NCMD) lineno = lp->n->ncmd.linno;'],
-          ['in_trap_ERR = 1;', 'in_trap_ERR = 1; setvar0("FAILED_FILE", g_parsefile->pf_fd > 0 ? commandname : NULL);'],
-          // After `exit` or a syntax error, a trap for EXIT cannot rely on the line.
-          ['e = exception_type;\n\t\ts = state;', 'e = exception_type; s = state; if (e != EXEND) setvar0("ENDED_EARLY", "1");'],
-          // As in other shells, `set -e` covers the redirection of a compound command.
-          ['(n->nredir.n, flags & EV_TESTED);\n\t\t}', '(n->nredir.n, flags & EV_TESTED); } else checkexit = ~flags & EV_TESTED;'],
-          // Only a builtin can signal the shell.
-          ['#if JOBS\n\t{ BUILTIN_REGULAR       "jobs"    , jobscmd    },', '#if 1\n#define killcmd kill_main'],
-        ],
-        'coreutils/install.c': [['get_ug_id(uid_str, xuname2uid)', '0'], ['get_ug_id(gid_str, xgroup2gid)', '0']],
-        // The first write to stdout sets this error.
-        'coreutils/printf.c': [['*conv_err |= errno;', '*conv_err |= errno && errno != ENOTTY;']],
-        'editors/awk.c': [['ENABLE_FEATURE_ALLOW_EXEC', '1']],
-        'procps/kill.c': [['ENABLE_KILLALL5', '0'], ['ENABLE_KILLALL', '0']],
-        // make compares nanoseconds.
-        'libbb/copy_file.c': [['times[0].tv_usec = 0', 'times[0].tv_usec = source_stat.st_mtim.tv_nsec / 1000']],
-      },
+      edits:: import 'edits.libsonnet',
       generators:: { awk: packages.frozen.awk },
       generate:: [unix.step(
         'awk',
@@ -81,14 +50,14 @@ function(assize, packages)
         stdout='/out/autoconf.h',
       )],
       include:: ['.', 'include'],
-      flags:: ['-DBB_VER="%s"' % self.version] + words(|||
-        -include autoconf.h -funsigned-char -DBB_GLOBAL_CONST= -DBB_EXTRA_VERSION=""
+      flags+:: ['-DBB_VER="%s"' % self.version] + words(|||
+        -include autoconf.h -include gnu.h -funsigned-char -Duname=uname_with_host -DBB_GLOBAL_CONST= -DBB_EXTRA_VERSION=""
         -DAUTOCONF_TIMESTAMP="" -DCONFIG_UNAME_OSNAME="WASI" -DCONFIG_BUSYBOX_EXEC_PATH="/bin/sh"
         -DCONFIG_FEATURE_COPYBUF_KB=4 -DCONFIG_FEATURE_EDITING_MAX_LEN=1024 -DCONFIG_MD5_SMALL=1 -DCONFIG_SHA1_SMALL=3
         -DCONFIG_GZIP_FAST=0 -DCONFIG_SHA3_SMALL=1 -DCONFIG_SUBST_WCHAR=63 -DCONFIG_LAST_SUPPORTED_WCHAR=0
       |||),
       files:: [it + '.c' for it in utilities] + unix.paths('%s.c', |||
-        coreutils/libcoreutils/cp_mv_stat coreutils/test_ptr_hack identity main options shell/ash_ptr_hack shell/math shell/random
+        coreutils/libcoreutils/cp_mv_stat coreutils/test_ptr_hack gnu identity main options timeout shell/ash_ptr_hack shell/math shell/random
         shell/shell_common archival/libarchive/decompress_gunzip archival/libarchive/open_transformer
       |||) + unix.paths('libbb/%s.c', |||
         ask_confirmation auto_string bb_bswap_64 bb_cat bb_getgroups bb_pwd bb_qsort bb_strtonum chomp common_bufsiz
@@ -134,7 +103,19 @@ function(assize, packages)
         }) + '#include "mkcustom.h"\n',
       },
       include:: ['.', 'src', 'lib'],
-      flags:: ['-DHAVE_CONFIG_H'],
+      // The environment replaces a built-in value such as `CC`, and with `-e` that of a Makefile.
+      edits:: {
+        'src/variable.c': [
+          ['      if (v && (!is_parent || !v->private_var))\n        return', |||
+            if (v && (v->origin == o_default || (env_overrides && v->origin == o_file)) && strcmp (v->name, "SHELL"))
+              assize_miss_variable (name, length);
+            if (v && (!is_parent || !v->private_var)) return
+          |||],
+          ['#endif /* VMS */\n\n  return 0;', '#endif\n  if (length) assize_miss_variable (name, length);\n  return 0;'],
+        ],
+        'src/expand.c': [['  if (!set)\n    return initialize', '  if (!set)\n    return assize_miss_variable (name, length), initialize']],
+      },
+      flags+:: ['-DHAVE_CONFIG_H'],
       files:: ['lib/glob.c'] + unix.paths('src/%s.c', |||
         ar arscan commands default dir expand file function getopt getopt1 guile hash implicit job load main misc output
         posixos read remake remote-stub rule shuffle signame strcache variable version vpath

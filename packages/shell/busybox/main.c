@@ -16,8 +16,6 @@ unsigned string_array_len(char **list) {
   return count;
 }
 
-const char *get_cached_username(uid_t id) { return auto_string(xstrdup(utoa(id))); }
-const char *get_cached_groupname(gid_t id) { return get_cached_username(id); }
 void bb_show_usage(void) { bb_simple_error_msg_and_die("invalid arguments"); }
 
 int main(int argc, char **argv) {

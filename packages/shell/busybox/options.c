@@ -10,7 +10,7 @@ static const char *const TABLE[][2] = {
     {" cmp ", " bytes=n: quiet=s silent=s verbose=l "},
     {" cp ", " no-preserve=- "},
     {" cut ", " bytes=b: characters=c: delimiter=d: fields=f: only-delimited=s "},
-    {" du ", " all=a bytes=b dereference=L max-depth=d: summarize=s total=c "},
+    {" du ", " all=a bytes=b dereference=L human-readable=h max-depth=d: summarize=s total=c "},
     {" expand unexpand ", " all=a first-only=f initial=i tabs=t: "},
     {" fold ", " bytes=b spaces=s width=w: "},
     {" grep egrep fgrep ",

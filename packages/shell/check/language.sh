@@ -33,4 +33,27 @@ gives 'ok refused' 'echo "#!/bin/true" >1; for n in 1 2 3 4; do echo "#!/build/$
   ./4 && echo ok; ./5 2>&- || echo refused'
 gives 'a b0' 'printf %s "$(echo a; echo b)"; echo $?'
 gives ff0a '/bin/echo "$(printf "\377")" | od -An -tx1 | tr -d " "'
+gives '3072 in 3.0K in' 'head -c 3072 /dev/zero >in; du -b in | xargs; du -bh in | xargs'
+gives '3 127' 'timeout 9 sh -c "exit 3"; echo $?; timeout 9 nothing 2>&-; echo $?'
+gives 'Hello WORLD' 'echo hello world | sed -E "s/(\w+) (\w+)/\u\1 \U\2/"'
+gives '0a1 > 0 2c3 < 2 --- > b 4d4 < 4' 'seq 4 >in; printf "%s\n" 0 1 b 3 | diff in -'
+gives 'a b' 'printf "%s\n" b a B A | sort -uf'
+gives 1099511627776 'awk "BEGIN { printf \"%d\n\", 2 ^ 40 }"'
+gives 'sizes/0 sizes/11' 'mkdir sizes; : >sizes/0; echo >sizes/11; find sizes -type f -size -1k; find sizes -regex ".*/1+"'
+for script in 'sed 0,/a/d' 'sed l' 'sed "s/a/\x41/"' 'tr a "[b*]"' 'grep -I a' 'date -d 2021-02-30' 'date +%:z' 'stat -c %W .'; do
+  gives refused "echo a | $script 2>&- || echo refused"
+done
+gives '{a,b}' 'echo {a,b}'
+
+# usage: in_bash OUTPUT SCRIPT. The outputs are those of GNU Bash 5.2.
+in_bash() { SCRIPT=$2 gives "$1" 'bash -c "$SCRIPT"'; }
+in_bash 'ac ad bc bd x xy xz1 xz2' 'echo {a,b}{c,d} x{,y,z{1,2}}'
+in_bash '{a,b} {a,b} {a,b} {} {a} {a1} {a2} a,b c' 'echo "{a,b}" \{a,b} {a\,b} {} {a} {a{1,2}} {"a,b",c}'
+in_bash '1 2 3 08 09 10 e c a -1 0 {1..a}' 'echo {1..3} {08..10} {e..a..2} {-1..0} {1..a}'
+in_bash '1a4 124 134 p,q r' 'echo $(echo 1){a,$(echo 2),$((1 + 2))}$(echo 4) {${u:-p,q},r}'
+in_bash 'x.a x.o' 'mkdir braces; cd braces; touch x.{o,a,c}; for f in *.{a,o}; do echo $f; done'
+in_bash '0 1 0 0' 'v="a b"; [[ $v == a* ]]; echo $?; [[ $v == "a*" ]]; echo $?; [[ -z $u ]]; echo $?; [[ aa =~ ^a{2,3}$ ]]; echo $?'
+for script in 'shopt -s nullglob' 'a+=b' 'a[1]=b' '(( 1 > 2 ))' '[[ a > b ]]' 'echo $[1]' 'echo $PIPESTATUS' 'echo ${a^^}'; do
+  SCRIPT=$script gives 2 'bash -c "$SCRIPT; echo went on" 2>&-; echo $?'
+done
 exit "${failed-0}"
