@@ -42,9 +42,10 @@ function(assize, packages) packages.sh.program {
   // `--with-ca-embed` would need Perl to write this file.
   preparePhase:: |||
     printf '%s\n' 'const unsigned char curl_ca_embed[] = {' '#embed "/in/certificates/cacert.pem"' ', 0};' >src/tool_ca_embed.c
-    # A component cannot turn off the terminal's echo.
-    sed -i 's/^  disabled = ttyecho(FALSE, fd);/& if (isatty(fd)) fputs("Warning: what you type is visible\\n", tool_stderr);/' src/tool_getpass.c
-    grep -q visible src/tool_getpass.c
+    # A component cannot turn off the terminal's echo, so Assize reads the line. `assize run` has no such file.
+    sed -i 's|^  int fd = open("/dev/tty", O_RDONLY);|  int hidden = open("/dev/password", O_RDONLY), fd = hidden < 0 ? open("/dev/tty", O_RDONLY) : hidden;|' src/tool_getpass.c
+    sed -i 's/^  disabled = ttyecho(FALSE, fd);/if (!(disabled = hidden >= 0) \&\& (fd || isatty(fd))) fputs("Warning: what you type is visible\\n", tool_stderr);/' src/tool_getpass.c
+    [ "$(grep -c hidden src/tool_getpass.c)" = 2 ]
     # A socket counts as readable until a read finds nothing, so each idle connection would seem to have stray data.
     sed -i 's/^  [*]input_pending = TRUE;/return recv(ctx->sock, (char[1]){0}, 1, 0) < 0 \&\& errno == EAGAIN;/' lib/cf-socket.c
     grep -q '^return recv' lib/cf-socket.c

@@ -23,6 +23,8 @@ function(assize, packages)
       files:: unix.paths('%s.c', |||
         crc32 crypt deflate fileio globals trees ttyio unix/unix util zbz2err zip zipfile zipup
       |||),
+      // zip takes a name that it cannot inspect for a pattern, and leaves it out with a warning.
+      edits:: { 'unix/unix.c': [['    /* Not a file or directory--search', '    if (errno == EACCES || errno == EPERM) ziperr(ZE_OPEN, n);\n    /* Not a file or directory--search']] },
       flags+:: ['-DBZIP2_SUPPORT', '-DHAVE_DIRENT_H', '-DUIDGID_NOT_16BIT'],
       check:: self.test([
         unix.files(['copy', '/in/src/man', '/build/man']),

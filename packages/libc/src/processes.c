@@ -35,8 +35,8 @@ WEAK pid_t setpgrp(void) { return setpgid(0, 0); }
 WEAK pid_t setsid(void) { return __assize_has_system && __assize_ask(START_GROUP, (words){0, 1}) ? -1 : getpid(); }
 
 WEAK int setpgid(pid_t process, pid_t group) {
-  if (group && group != (process ?: getpid())) return errno = EPERM, -1;
-  return __assize_has_system ? __assize_ask(START_GROUP, (words){is_self(process) ? 0 : process}) : 0;
+  if (!__assize_has_system) return group && group != (process ?: getpid()) ? (errno = EPERM, -1) : 0;
+  return __assize_ask(START_GROUP, (words){is_self(process) ? 0 : process, 0, group});
 }
 
 WEAK int getdtablesize(void) { return DESCRIPTORS; }

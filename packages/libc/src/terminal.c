@@ -17,6 +17,8 @@ WEAK int tcgetattr(int fd, struct termios *to) {
 }
 
 WEAK int tcsetattr(int fd, int when, const struct termios *it) {
+  // These belong to a serial line, and stay as they are.
+  if (it->c_cflag & PARENB || (it->c_cflag & CBAUD && (it->c_cflag & CBAUD) != B38400)) return errno = EINVAL, -1;
   words values = {fd, it->c_iflag, it->c_oflag, it->c_lflag, [6] = when == TCSAFLUSH};
   return memcpy(&values[4], it->c_cc, KEYS), ask(SET_TERMINAL, values);
 }

@@ -56,6 +56,7 @@ static pid_t start_installed(const struct launch *launch, struct job *job) {
   pid_t child = __assize_ask(LOAD, texts) ? -1 : launch->replaces_caller ? 0 : __assize_fork();
   if (child) return free(job), child;
   if (launch->prepare) launch->prepare(launch->argument);
+  __assize_pass_mask();
   __assize_ask(EXEC, (words){ADDRESS(job->pairs), job->count});
   if (!launch->replaces_caller) _Exit(127);
   return free(job), -1;

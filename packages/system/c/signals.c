@@ -34,6 +34,21 @@ static void announce(int number) {
   if (__assize_has_system) __assize_ask(DISPOSITION, (words){number, disposition});
 }
 
+// The host holds back the signals that the previous program has blocked, until this one takes over.
+static void inherit_mask(void) {
+  static int is_done;
+  words values = {QUERY};
+  if (is_done) return;
+  is_done = 1;
+  if (!__assize_has_system || __assize_ask(SIGNAL_MASK, values) || !(blocked = values[0])) return;
+  for (int number = 1; number < SIGNALS; number++) {
+    if (blocked >> number & 1) inherit(number), announce(number);
+  }
+  __assize_ask(SIGNAL_MASK, (words){0});
+}
+
+void __assize_pass_mask(void) { inherit_mask(), __assize_ask(SIGNAL_MASK, (words){blocked}); }
+
 WEAK int sigaction(int number, const struct sigaction *action, struct sigaction *old) {
   if (!is_valid(number) || (action && (number == SIGKILL || number == SIGSTOP))) return errno = EINVAL, -1;
   inherit(number);
@@ -76,13 +91,15 @@ __attribute__((export_name("assize_signal"))) int __assize_deliver(int number) {
 }
 
 WEAK int raise(int number) {
-  if (is_valid(number)) return inherit(number), __assize_deliver(number), 0;
+  if (is_valid(number)) return inherit_mask(), inherit(number), __assize_deliver(number), 0;
   return number ? (errno = EINVAL, -1) : 0;
 }
 
 WEAK int sigprocmask(int how, const sigset_t *set, sigset_t *old) {
+  inherit_mask();
   unsigned long before = blocked;
   if (set) blocked = how == SIG_BLOCK ? blocked | set->bits : how == SIG_UNBLOCK ? blocked & ~set->bits : set->bits;
+  blocked &= ~(1ul | 1ul << SIGKILL | 1ul << SIGSTOP);
   if (old) old->bits = before;
   for (int number = 1; number < SIGNALS; number++) {
     if ((before ^ blocked) >> number & 1) inherit(number), announce(number);

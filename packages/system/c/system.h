@@ -6,7 +6,7 @@
 enum request {
   HELLO, DETAILS, CREATION_MODE, UMASK, CHMOD, CHOWN, ACCESS, IDENTITY, DUPLICATE, LOCK_FILE, LOCK_RECORD, MAP, ZONE,
   DISPOSITION, KILL, ALARM, DIRECTORY_PATH, NEXT_SIGNAL, MISS_VARIABLE, MISS_COMMAND, PIPE, FORK, LOAD, EXEC, WAIT,
-  SEND_SIGNAL, START_GROUP, GET_TERMINAL, SET_TERMINAL, WINDOW,
+  SEND_SIGNAL, START_GROUP, GET_TERMINAL, SET_TERMINAL, WINDOW, LOOK_UP, SIGNAL_MASK, DESCRIBE,
 };
 
 // The arguments of a request, and afterwards its results.
@@ -29,6 +29,9 @@ int __assize_fchdir(int fd);
 
 // Tells the user that a command could not start.
 void __assize_miss_command(void);
+
+// Lets the next program of this process begin with the present signal mask.
+void __assize_pass_mask(void);
 
 // The blocked signals that have arrived, and the number of handlers that have run.
 extern unsigned long __assize_pending, __assize_handled;

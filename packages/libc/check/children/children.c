@@ -87,6 +87,42 @@ static void check_alarm(void) {
   assert(!strcmp(strcasestr("aaAAbc", "aaB"), "AAbc") && !strcasestr("ab", "abc") && *strcasestr("a", "") == 'a');
 }
 
+static pid_t start(const char *command, short flags, pid_t group, int blocked) {
+  pid_t child;
+  sigset_t mask;
+  posix_spawnattr_t attributes;
+  sigemptyset(&mask), sigaddset(&mask, blocked), posix_spawnattr_init(&attributes), posix_spawnattr_setflags(&attributes, flags);
+  posix_spawnattr_setpgroup(&attributes, group), posix_spawnattr_setsigmask(&attributes, &mask);
+  errno = posix_spawnp(&child, "children", NULL, &attributes, (char *[]){"children", (char *)command, NULL}, environ);
+  return errno ? -1 : child;
+}
+
+static void check_attributes(void) {
+  pid_t leader = start("sleep", POSIX_SPAWN_SETPGROUP, 0, 0), member = start("sleep", POSIX_SPAWN_SETPGROUP, leader, 0);
+  assert(!kill(-leader, SIGKILL) && status_of(leader) == SIGKILL && status_of(member) == SIGKILL);
+  assert(start("sleep", POSIX_SPAWN_SETPGROUP, leader, 0) == -1 && errno == EPERM);
+
+  pid_t child = start("unblock", POSIX_SPAWN_SETSIGMASK, 0, SIGUSR1);
+  assert(status_of(child) == SIGUSR1);
+  sigset_t mask;
+  sigemptyset(&mask), sigaddset(&mask, SIGUSR1), sigprocmask(SIG_BLOCK, &mask, NULL);
+  child = start("unblock", 0, 0, 0);
+  assert(status_of(child) == SIGUSR1);
+
+  posix_spawn_file_actions_t actions;
+  posix_spawn_file_actions_init(&actions), posix_spawn_file_actions_addclose(&actions, 1), posix_spawn_file_actions_adddup2(&actions, 1, 2);
+  assert(posix_spawnp(&child, "true", &actions, NULL, (char *[]){"true", NULL}, environ) == EBADF);
+  signal(SIGCHLD, SIG_IGN);
+  assert(!posix_spawnp(&child, "true", NULL, NULL, (char *[]){"true", NULL}, environ) && wait(NULL) == -1 && errno == ECHILD);
+}
+
+// Dies of SIGUSR1 only if that signal is blocked at the start.
+static int unblock(void) {
+  sigset_t mask;
+  sigprocmask(SIG_BLOCK, NULL, &mask);
+  return sigismember(&mask, SIGUSR1) && !raise(SIGUSR1) && sigprocmask(SIG_UNBLOCK, &mask, NULL);
+}
+
 int main(int count, char **arguments) {
   mkdir("inner", 0777);
   if (count < 2) {
@@ -97,6 +133,12 @@ int main(int count, char **arguments) {
     assert(write(to, "2\n", 2) == 2 && reads(from, "4\n") && write(to, "4\n", 2) == 2 && reads(from, "8\n"));
     assert(!close(to) && status_of(child) == 0);
     assert(kill(getppid(), SIGCONT) == -1 && errno == EPERM);
+  } else if (!strcmp(arguments[1], "attributes")) {
+    check_attributes();
+  } else if (!strcmp(arguments[1], "sleep")) {
+    return sleep(100);
+  } else if (!strcmp(arguments[1], "unblock")) {
+    return unblock();
   } else {
     struct termios settings;
     assert(!tcgetattr(0, &settings) && (cfmakeraw(&settings), !tcsetattr(0, TCSANOW, &settings)));
