@@ -13,10 +13,7 @@ use platform::paths::Real as _;
 
 use node::{
     profile::{LAUNCH, LaunchError, Profile},
-    run::{
-        Event, RunError,
-        internal::commands::{Commands, Reporter},
-    },
+    run::{Event, RunError, internal::commands::Commands},
 };
 use protocol::name::Name;
 use report::{
@@ -83,10 +80,10 @@ fn run(
     let mut launch = profile
         .launch(context.machine.cache(), &program, args, &own_files(&context))
         .map_err(cannot_start)?;
-    let hint = |text: String| context.tell(&output::hint(&text));
-    let told = launch.withheld.clone();
-    told.iter().for_each(|variable| hint(refusals::variable_hint(name, variable)));
-    let view = launch.view.clone();
+    let (teller, owner) = (context.clone(), name.clone());
+    launch.view.listen(move |notice| {
+        refusals::hints(&owner, notice).iter().for_each(|hint| teller.tell(&output::hint(hint)));
+    });
     let compiling = |percent| {
         if percent == 0 && io::stderr().is_terminal() {
             context.tell(&format!("compiling `{name}` to machine code, which is needed only once"));
@@ -103,8 +100,7 @@ fn run(
         None => builder.enable_all().build()?.block_on(profile.code(cache, &program, compiling)),
     };
     let code = code.map_err(cannot_start)?;
-    let reporter = child_reporter(&context, name, &told);
-    launch.allow(Commands::new(profile, cache, generation, program, reporter));
+    launch.allow(Commands::new(profile, cache, generation, program, report_child));
     let teller = context.clone();
     let on_event = move |event| match event {
         Event::Refused(Some(rule)) => {
@@ -114,7 +110,6 @@ fn run(
         Event::Listening { .. } | Event::Refused(None) => {}
     };
     let ended = runtime.block_on(launch.run(&code, on_event));
-    refusals::after_run(name, &view, program::has_failed(&ended), &told).into_iter().for_each(hint);
     let reached_limit = matches!(ended, Err(RunError::Abort(_)));
     let code = program::exit_code(name.as_str(), ended, false);
     if reached_limit {
@@ -123,19 +118,11 @@ fn run(
     code
 }
 
-/// The hints name the installed program, because its children have its access.
-fn child_reporter(context: &Context, name: &Name, told: &[String]) -> Reporter {
-    let context = context.clone();
-    let name = name.clone();
-    let told = told.to_vec();
-    Box::new(move |command, view, ended| {
-        for hint in refusals::after_run(&name, view, program::has_failed(&ended), &told) {
-            context.tell(&output::hint(&hint));
-        }
-        let own = ended.as_ref().map_or(ABORTED, |code| *code as u8);
-        let reported = program::exit_code(&protocol::plain::escape_line(command), ended, false);
-        reported.map_err(|error| error.report(false)).map_or(NOT_STARTED, |_| own)
-    })
+/// Reports a child that has trapped or could not start, and returns its exit code.
+fn report_child(command: &str, ended: Result<i32, RunError>) -> u8 {
+    let own = ended.as_ref().map_or(ABORTED, |code| *code as u8);
+    let reported = program::exit_code(&protocol::plain::escape_line(command), ended, false);
+    reported.map_err(|error| error.report(false)).map_or(NOT_STARTED, |_| own)
 }
 
 /// Returns the paths that a program could use to steal the key or take control of Assize.

@@ -80,6 +80,73 @@ fn files_and_memory_are_limited() {
 }
 
 #[test]
+fn pins_in_a_granted_directory_cannot_be_changed() {
+    let tool = project("tool");
+    tool.write("a", "text")
+        .write("app/assize-tools.json", "pins")
+        .write("app/assize-tools/a.json", "");
+    for call in [
+        "copy a app/assize.lock",
+        "move app/assize-tools.json b",
+        "copy a app/assize-tools/a.json",
+        "link app/assize-tools.json b",
+    ] {
+        assert_eq!(run(&tool, &format!("--dir . -- {call}")).code, 1, "{call}");
+    }
+    assert_prints(&tool, "--dir . -- copy app/assize-tools.json b", "");
+    assert_eq!(fs::read(tool.project().join("b")).unwrap(), b"pins");
+}
+
+#[test]
+fn installed_component_reads_no_output() {
+    let tool = project("tool");
+    tool.write("secret", "text").ok(["install", "-f", ".", "p"]);
+    let program = tool.home().join("bin/p");
+    assert_eq!(tool.script(&format!("{program:?} list-root | grep -x secret")), "secret\n");
+    for call in ["copy /dev/stderr /dev/stdout", "read-output"] {
+        assert_eq!(tool.script(&format!("! {program:?} {call} 2<>secret; seq 99 >secret")), "");
+    }
+}
+
+/// Returns a module that becomes `p` in a directory, with its own stderr as stdin.
+fn parent_of_component(directory: &str, args: &str) -> Vec<u8> {
+    let texts = format!("/bin/p {directory} p {args} ");
+    wat::parse_str(format!(
+        r#"(module
+          (import "wasi_snapshot_preview1" "fd_advise" (func $ask (param i32 i64 i64 i32) (result i32)))
+          (memory (export "memory") 1) (data (i32.const 256) "{}")
+          (func $request (param $number i64) (param $at i64) (param $len i64)
+            (i64.store (i32.const 0) (local.get $at)) (i64.store (i32.const 8) (local.get $len))
+            (drop (call $ask (i32.const 0x7fffffff) (local.get $number) (i64.const 0) (i32.const 0))))
+          (func (export "_start")
+            (i64.store (i32.const 128) (i64.const 0x200000000)) (i64.store (i32.const 136) (i64.const 0x100000001))
+            (call $request (i64.const 22) (i64.const 256) (i64.const {}))
+            (call $request (i64.const 23) (i64.const 128) (i64.const 2))
+            unreachable))"#,
+        texts.replace(' ', "\\00"),
+        texts.len()
+    ))
+    .expect("the test's own module")
+}
+
+#[test]
+fn component_has_no_more_than_its_parent() {
+    let tool = project("tool");
+    tool.write("work/a", "").write("secret", "text").ok(["install", "-f", ".", "p"]);
+    let top = tool.project().display().to_string();
+    for (directory, args, expected) in [
+        (format!("{top}/work"), "list-root", "a\n"),
+        (top.clone(), "list-root", ""),
+        (format!("{top}/work"), "copy /dev/stdin /dev/stdout", ""),
+    ] {
+        tool.write_program("parent", &parent_of_component(&directory, args));
+        tool.ok(["install", "-f", ".", "parent"]);
+        let line = format!("cd work; {:?} 2<>../secret || true", tool.home().join("bin/parent"));
+        assert_eq!(tool.write("secret", "text").script(&line), expected, "{directory} {args}");
+    }
+}
+
+#[test]
 fn sockets_need_matching_rules() {
     let tool = project("tool");
     for kind in ["tcp", "udp"] {

@@ -47,6 +47,10 @@ pub(crate) struct Allow {
     #[arg(long, value_name = "HOST[:PORT]")]
     connect: Vec<String>,
 
+    /// Let it go on as if a native command did not exist, or all of them with `*`
+    #[arg(long, value_name = "COMMAND")]
+    without: Vec<String>,
+
     /// Take the named access back, or all of it if none is named
     #[arg(long)]
     revoke: bool,
@@ -70,6 +74,10 @@ impl Allow {
                     |why| CliError::new(Code::Usage, format!("invalid `--{kind}`: {why}"));
                 named.push(Permission::from_user(kind, value).map_err(invalid)?);
             }
+        }
+        for command in &self.without {
+            let invalid = |why| CliError::new(Code::Usage, format!("invalid `--without`: {why}"));
+            named.push(node::access::internal::without(command).map_err(invalid)?);
         }
         let mut profile = context.machine.profile()?;
         if let Ok(Some(tools)) = node::internal::tools::Tools::find()

@@ -2,6 +2,8 @@
 #![forbid(unsafe_code)]
 
 pub mod address;
+#[doc(hidden)]
+pub mod internal;
 pub mod rule;
 pub mod text;
 
@@ -34,6 +36,9 @@ const ABOVE: &str = "/.../";
 
 /// Stands for all files and variables in a path to write. To earlier releases, it is an unused name.
 const EVERYTHING: &str = "/...";
+
+/// Precedes a command that counts as absent, in a path to read. To earlier releases, that path does not exist.
+const WITHOUT: &str = "/..../";
 
 /// The set of permissions that a package declares.
 pub type Access = BTreeSet<Permission>;
@@ -88,6 +93,9 @@ impl Permission {
         match Self::parse(kind, value, VALUE_BYTES_MAX)? {
             permission if permission == Self::everything() => {
                 Err("only a user can allow all files".into())
+            }
+            permission if internal::absent_command(&permission).is_some() => {
+                Err("only a user can let a command count as absent".into())
             }
             permission => Ok(permission),
         }
@@ -145,6 +153,10 @@ impl fmt::Display for Permission {
             _ if let Some(pattern) = self.settings() => {
                 write!(f, "read {pattern} in parent directories")
             }
+            _ if let Some(command) = internal::absent_command(self) => match command {
+                "*" => f.write_str("do without all native commands"),
+                _ => write!(f, "do without the native command {command}"),
+            },
             _ if *self == Self::everything() => f.write_str("use all your files and variables"),
             Self::Read(path) => write!(f, "read {path}"),
             Self::Write(path) => write!(f, "read and write {path}"),

@@ -83,8 +83,9 @@ impl Program {
         wasmtime_wasi_http::p2::add_only_http_to_linker_sync(&mut linker)?;
         names::restrict(&mut linker)?;
         connecting::keep_addresses(&mut linker)?;
-        if let Some(files) = files {
-            paths::restrict(&mut linker, &files)?;
+        match files {
+            Some(files) => paths::restrict(&mut linker, &files)?,
+            None => paths::protect_pins(&mut linker)?,
         }
         linker.instantiate_pre(component).map(Self)
     }

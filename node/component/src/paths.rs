@@ -85,7 +85,10 @@ pub trait Files: Send + Sync {
 /// The meaning of a descriptor that a component has opened.
 pub(crate) enum Opened {
     Path(PathBuf),
-    Stream,
+    /// A pipe or a device, which works in only one direction.
+    Stream {
+        writes: bool,
+    },
 }
 
 type Fd = Resource<Descriptor>;
@@ -102,8 +105,10 @@ macro_rules! define {
             concat!("[method]descriptor.", $name),
             move |mut store: StoreContextMut<'_, Guest>, ($($arg,)*): ($($type,)*)| {
                 #[allow(unused_variables)]
-                let call = |$guest: &mut Guest, $files: &dyn Files| -> FsResult<_> { $body };
-                Ok((match call(store.data_mut(), &*$files) {
+                let $files = &*$files;
+                #[allow(unused_variables)]
+                let call = |$guest: &mut Guest| -> FsResult<_> { $body };
+                Ok((match call(store.data_mut()) {
                     Ok(value) => Ok(value),
                     Err(error) => Err(store.data_mut().filesystem().convert_error_code(error)?),
                 },))
@@ -173,19 +178,59 @@ pub(crate) fn restrict(linker: &mut Linker<Guest>, files: &Arc<dyn Files>) -> Re
             let writes = open.intersects(OpenFlags::CREATE | OpenFlags::TRUNCATE)
                 || flags.contains(DescriptorFlags::WRITE);
             let place = files.find(guest.lookup(&fd, at_flags, &path, if writes { Write } else { Read }))?;
-            guest.open(place, open, flags)
+            guest.open(place, open, flags, writes)
         };
-        "read-via-stream"(fd: Fd, at: u64) => match guest.pipe(&fd) {
+        // The directory that stands for `/` may be one that the component can only pass through.
+        "read-directory"(fd: Fd) =>
+            guest.with_granted(files, fd, Read, |guest, fd| guest.filesystem().read_directory(fd));
+        "set-times"(fd: Fd, read: NewTimestamp, written: NewTimestamp) =>
+            guest.with_granted(files, fd, Write, |guest, fd| guest.filesystem().set_times(fd, read, written));
+        "read"(fd: Fd, len: u64, at: u64) => {
+            guest.pipe(&fd, false)?;
+            guest.filesystem().read(fd, len, at)
+        };
+        "read-via-stream"(fd: Fd, at: u64) => match guest.pipe(&fd, false)? {
             Some(pipe) => Ok(guest.table.push::<DynInputStream>(pipe)?),
             None => guest.filesystem().read_via_stream(fd, at),
         };
-        "write-via-stream"(fd: Fd, at: u64) => match guest.pipe(&fd) {
+        "write-via-stream"(fd: Fd, at: u64) => match guest.pipe(&fd, true)? {
             Some(pipe) => Ok(guest.table.push::<DynOutputStream>(pipe)?),
             None => guest.filesystem().write_via_stream(fd, at),
         };
-        "append-via-stream"(fd: Fd) => match guest.pipe(&fd) {
+        "append-via-stream"(fd: Fd) => match guest.pipe(&fd, true)? {
             Some(pipe) => Ok(guest.table.push::<DynOutputStream>(pipe)?),
             None => guest.filesystem().append_via_stream(fd),
+        };
+    }
+    Ok(())
+}
+
+/// Fails if a path has the name of a project's pins in it.
+fn spare_pins(path: String) -> FsResult<String> {
+    if path.split(['/', '\\']).any(access::internal::is_pin_name) { refusal() } else { Ok(path) }
+}
+
+/// Keeps a component that has whole directories from changing pins, or from linking to them.
+pub(crate) fn protect_pins(linker: &mut Linker<Guest>) -> Result<()> {
+    let mut interface = linker.allow_shadowing(true).instance(INTERFACE)?;
+    let nothing = Arc::new(());
+    define! { interface nothing guest:
+        "symlink-at"(fd: Fd, target: String, path: String) =>
+            guest.filesystem().symlink_at(fd, spare_pins(target)?, spare_pins(path)?);
+        "link-at"(fd: Fd, at_flags: PathFlags, old: String, new_fd: Fd, new: String) =>
+            guest.filesystem().link_at(fd, at_flags, spare_pins(old)?, new_fd, spare_pins(new)?);
+        "create-directory-at"(fd: Fd, path: String) =>
+            guest.filesystem().create_directory_at(fd, spare_pins(path)?);
+        "unlink-file-at"(fd: Fd, path: String) => guest.filesystem().unlink_file_at(fd, spare_pins(path)?);
+        "rename-at"(fd: Fd, old: String, new_fd: Fd, new: String) =>
+            guest.filesystem().rename_at(fd, spare_pins(old)?, new_fd, spare_pins(new)?);
+        "open-at"(fd: Fd, at_flags: PathFlags, path: String, open: OpenFlags, flags: DescriptorFlags) => {
+            // A directory that is opened for reading still lets its files be changed.
+            let only_reads = (open | OpenFlags::EXCLUSIVE) == OpenFlags::EXCLUSIVE
+                && !flags.contains(DescriptorFlags::WRITE)
+                && Path::new(&path).extension().is_some();
+            let path = if only_reads { path } else { spare_pins(path)? };
+            guest.filesystem().open_at(fd, at_flags, path, open, flags)
         };
     }
     Ok(())
@@ -213,7 +258,7 @@ impl Guest {
     ) -> Lookup<'l> {
         let from = match self.opened.get(&fd.rep()) {
             Some(Opened::Path(directory)) => Some(directory.as_path()),
-            Some(Opened::Stream) | None => None,
+            Some(Opened::Stream { .. }) | None => None,
         };
         Lookup { from, path, follows: at_flags.contains(PathFlags::SYMLINK_FOLLOW), purpose }
     }
@@ -237,7 +282,31 @@ impl Guest {
         result
     }
 
-    fn open(&mut self, place: Place<'_>, open: OpenFlags, flags: DescriptorFlags) -> FsResult<Fd> {
+    /// Calls a function with a descriptor, or with what `files` grants in place of a preopened one.
+    fn with_granted<T>(
+        &mut self,
+        files: &dyn Files,
+        fd: Fd,
+        purpose: Purpose,
+        call: impl FnOnce(&mut Self, Fd) -> FsResult<T>,
+    ) -> FsResult<T> {
+        if self.opened.contains_key(&fd.rep()) {
+            return call(self, fd);
+        }
+        let place = files.find(self.lookup(&fd, PathFlags::empty(), ".", purpose))?;
+        let granted = self.open(place, OpenFlags::DIRECTORY, DescriptorFlags::READ, false)?;
+        let result = call(self, Fd::new_borrow(granted.rep()));
+        self.table.delete(granted)?;
+        result
+    }
+
+    fn open(
+        &mut self,
+        place: Place<'_>,
+        open: OpenFlags,
+        flags: DescriptorFlags,
+        writes: bool,
+    ) -> FsResult<Fd> {
         let (opened, fd) = match place {
             Place::Entry(ref entry) => (
                 Opened::Path(entry.path.clone()),
@@ -245,8 +314,9 @@ impl Guest {
             ),
             Place::Stream(open) => {
                 // Only `Pipe` writes to it, so that a redirected stdout cannot be truncated.
-                let file = filesystem::File::new(open()?, FsPerms::ReadOnly, OpenMode::all(), true);
-                (Opened::Stream, self.table.push(Descriptor::File(file))?)
+                let mode = if writes { OpenMode::WRITE } else { OpenMode::READ };
+                let file = filesystem::File::new(open()?, FsPerms::ReadOnly, mode, true);
+                (Opened::Stream { writes }, self.table.push(Descriptor::File(file))?)
             }
             Place::Passage => return refusal(),
         };
@@ -254,10 +324,14 @@ impl Guest {
         Ok(fd)
     }
 
-    fn pipe(&self, fd: &Fd) -> Option<Box<Pipe>> {
-        match (self.opened.get(&fd.rep())?, self.table.get(fd).ok()?) {
-            (Opened::Stream, Descriptor::File(file)) => Some(Pipe(file.file.clone()).into()),
-            _ => None,
+    /// Returns `None` for an ordinary file, and fails for the wrong direction of a stream.
+    fn pipe(&self, fd: &Fd, for_writing: bool) -> FsResult<Option<Box<Pipe>>> {
+        match (self.opened.get(&fd.rep()), self.table.get(fd)?) {
+            (Some(Opened::Stream { writes }), _) if *writes != for_writing => refusal(),
+            (Some(Opened::Stream { .. }), Descriptor::File(file)) => {
+                Ok(Some(Pipe(file.file.clone()).into()))
+            }
+            _ => Ok(None),
         }
     }
 }

@@ -16,6 +16,9 @@ use crate::{
     view::{Target, Use, View},
 };
 
+/// The file from which a component reads one line of the terminal, without an echo.
+const PASSWORD: &str = "dev/password";
+
 impl View {
     fn target(&self, Lookup { from, path, follows, purpose }: Lookup<'_>) -> io::Result<Target> {
         let purpose = match purpose {
@@ -42,7 +45,16 @@ fn keep_private(moved: &Path, replaced: &Path) -> Result<(), Errno> {
 impl Files for View {
     fn find(&self, lookup: Lookup<'_>) -> io::Result<Place<'_>> {
         let reads = lookup.purpose == Purpose::Read;
+        let is_password = lookup.from.is_none() && lookup.path == PASSWORD && reads;
+        let lookup = if is_password { Lookup { path: "dev/tty", ..lookup } } else { lookup };
         Ok(match self.target(lookup)? {
+            Target::Stream(terminal) if is_password => Place::Stream(Box::new(move || {
+                crate::screen::read_password(terminal.open(true, false)?)
+            })),
+            // The caller's terminal can be read through stdout too.
+            Target::Stdio(fd) if reads != (fd == 0) => {
+                Place::Stream(Box::new(|| Err(Errno::ACCESS.into())))
+            }
             Target::File { path, writable } => Place::Entry(Entry {
                 directory: into_file(open_parent(&path)?)?,
                 is_writable: writable,

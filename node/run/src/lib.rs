@@ -9,6 +9,7 @@
 mod files;
 #[doc(hidden)]
 pub mod internal;
+mod pins;
 pub mod profile;
 pub mod program;
 mod resolve;
@@ -16,7 +17,9 @@ mod running;
 mod screen;
 mod script;
 mod signals;
+mod streams;
 mod system;
+mod unit;
 mod view;
 
 use std::{

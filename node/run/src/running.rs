@@ -8,16 +8,21 @@ use std::{
     sync::{Arc, Once},
 };
 
-use exec::{Limiter, load_compiled, load_component, stack_bytes, trap_message};
+use exec::{load_compiled, load_component, stack_bytes, trap_message};
 use sandbox::wasi::End;
 use wasmtime::{Linker, Module, ResourceLimiter, Store, WasmBacktrace, component::Component};
 use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 
 use crate::{
     Ambiguous, Event, Grant, Grants, ListenError, Rule, RunError,
+    profile::commands::DIRECTORIES,
     signals::Signals,
     system::{self, children::Family, socket::Listener},
+    unit::Budget,
 };
+
+/// The export of a module that says which variables and commands its script looks up.
+const REPORTS_LOOKUPS: &str = "assize_lookups";
 
 /// A program that has started, with everything that it may use.
 pub(crate) struct Running {
@@ -54,9 +59,11 @@ impl Running {
             if ended.is_err() {
                 crate::screen::restore();
             }
-            let Some((commands, view)) = commands.as_ref().zip(self.grants.view.as_ref()) else {
-                return ended;
-            };
+            let Some(view) = &self.grants.view else { return ended };
+            if !matches!(ended, Ok(0 | crate::CLOSED_PIPE) | Err(_)) {
+                view.explain_failure();
+            }
+            let Some(commands) = &commands else { return ended };
             let Some(mut next) = family.loaded.take().filter(|_| family.inherited.is_some()) else {
                 return commands.finish(&self.grants.args[0], view, ended);
             };
@@ -79,12 +86,14 @@ impl Running {
             return self.run_module(&load_compiled(compiled).map_err(cannot_start)?, family);
         };
         // A component uses the streams of this process.
-        let inherited = family.inherited.take().into_iter().flatten();
-        for (number, descriptor) in inherited.filter(|(number, _)| *number < 3) {
-            platform::internal::children::redirect(number, &descriptor.fd)
+        if let Some(inherited) = family.inherited.take() {
+            crate::streams::adopt(&inherited)
                 .map_err(|error| cannot_start(io::Error::from(error).into()))?;
         }
-        self.run_component(&component)
+        let ended = self.run_component(&component);
+        // The component may have ended at the prompt for a password.
+        crate::screen::restore();
+        ended
     }
 
     fn run_component(self: Arc<Self>, component: &Component) -> Result<i32, RunError> {
@@ -125,11 +134,19 @@ impl Running {
         }
         let mut linker = Linker::new(module.engine());
         system::define(&mut linker).map_err(cannot_start)?;
+        let mut env = self.env.clone();
+        if let Some(view) = &self.grants.view {
+            let reports_lookups = module.get_export(REPORTS_LOOKUPS).is_some();
+            view.begin_module(&self.args, reports_lookups);
+            if reports_lookups && self.grants.env.iter().all(|(name, _)| name != "PATH") {
+                env.push(format!("PATH={}", DIRECTORIES.join(":")).into());
+            }
+        }
         let this = self.clone();
         let guest = system::Guest::new(
             &self.grants,
             self.args.clone(),
-            &self.env,
+            &env,
             std::mem::take(family),
             self.signals.clone(),
             || Ok(self.listen()?),
@@ -148,7 +165,7 @@ impl Running {
             };
         *family = std::mem::take(&mut store.data_mut().family);
         let Err(error) = ended else { return Ok(0) };
-        match store.data().limiter.failed_allocation(&error) {
+        match store.data().limiter.own.failed_allocation(&error) {
             Some(abort) => Err(RunError::Abort(abort)),
             None => exit_code(&error),
         }
@@ -190,7 +207,7 @@ impl component::Host for Running {
     }
 
     fn limiter(&self) -> Box<dyn ResourceLimiter> {
-        Box::new(Limiter::new(self.grants.memory))
+        Box::new(Budget::new(&self.grants))
     }
 
     fn stack_bytes(&self) -> usize {

@@ -1,7 +1,8 @@
 //! Remembers a program's changes to its terminal, to undo them after a crash.
 
 use std::{
-    io::IoSlice,
+    fs::File,
+    io::{IoSlice, IoSliceMut},
     sync::{
         Mutex, PoisonError,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -9,8 +10,13 @@ use std::{
 };
 
 use platform::{
-    internal::termios::{self, Settings},
-    posix::io::{OwnedFd, Result, fcntl_dupfd_cloexec, is_terminal, standard, writev},
+    internal::{
+        children::pipe,
+        termios::{self, Settings},
+    },
+    posix::io::{
+        OwnedFd, Result, fcntl_dupfd_cloexec, into_file, is_terminal, readv, standard, writev,
+    },
 };
 
 /// Followed by `h`, this sequence shows the alternate screen. `l` leaves it.
@@ -18,6 +24,12 @@ const ALTERNATE_SCREEN: &[u8] = b"\x1b[?1049";
 
 /// Shows the cursor, and turns off colours, the keypad, the mouse and bracketed paste.
 const RESET: &[u8] = b"\x1b[?25h\x1b[0m\x1b[?1l\x1b>\x1b[?1000;1002;1003;1006;2004l";
+
+/// The local mode that shows what the user types.
+const ECHO: u32 = 0o10;
+
+/// Maximum length of a line on a terminal, in bytes.
+const LINE_BYTES_MAX: usize = 4096;
 
 /// The terminal that this process has changed.
 static ORIGINAL: Mutex<Option<Original>> = Mutex::new(None);
@@ -41,6 +53,32 @@ pub(crate) fn forget_changes() {
 
 pub(crate) fn is_changed() -> bool {
     ORIGINAL.lock().is_ok_and(|original| original.is_some())
+}
+
+/// Returns `true` if other text would disturb the program's display.
+pub(crate) fn is_taken() -> bool {
+    let is_changed = |Original { fd, settings }: &Original| {
+        termios::get(fd).is_ok_and(|current| current != *settings)
+    };
+    IS_ON_ALTERNATE_SCREEN.load(Relaxed)
+        || ORIGINAL.lock().is_ok_and(|original| original.as_ref().is_some_and(is_changed))
+}
+
+/// Returns a pipe with the next line from a terminal, which does not show that line.
+pub(crate) fn read_password(terminal: OwnedFd) -> std::io::Result<File> {
+    let [reader, writer] = pipe()?;
+    let before @ ([input, output, local], keys) = termios::get(&terminal)?;
+    remember(&terminal)?;
+    termios::set(&terminal, ([input, output, local & !ECHO], keys), true)?;
+    // The program shows its prompt only after it has opened the file.
+    std::thread::Builder::new().name("password".into()).spawn(move || {
+        let mut line = [0; LINE_BYTES_MAX];
+        let len = readv(&terminal, &mut [IoSliceMut::new(&mut line)]).unwrap_or(0);
+        // After an error, the program reads an empty password.
+        let _ = termios::set(&terminal, before, false)
+            .and_then(|()| writev(&writer, &[IoSlice::new(&line[..len])]));
+    })?;
+    Ok(into_file(reader)?)
 }
 
 /// Undoes the changes of a program that had no chance to do so.

@@ -1,6 +1,7 @@
 //! Finds the variables that a program's code reads.
 //!
-//! Most interpreters copy all variables when they start, so the host never sees their questions.
+//! make and the shell report each lookup. Most other interpreters copy all variables when they start,
+//! so the host never sees their questions, and searches their code instead.
 
 use std::{
     collections::BTreeSet,
@@ -8,7 +9,7 @@ use std::{
     fs::File,
     io::Read as _,
     path::{Path, PathBuf},
-    sync::Mutex,
+    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
 use platform::paths::Real as _;
@@ -75,7 +76,9 @@ pub(crate) struct Script {
     /// `true` if the main script comes from stdin.
     pub(crate) is_piped: bool,
     /// The caller's variables that the program does not get.
-    withheld: BTreeSet<String>,
+    withheld: Mutex<BTreeSet<String>>,
+    /// `true` if the program reports its lookups. This is known once its module is loaded.
+    reports_lookups: OnceLock<bool>,
     /// The files that have been searched for variables.
     searched: Mutex<BTreeSet<PathBuf>>,
 }
@@ -93,8 +96,43 @@ impl Script {
         args: &[OsString],
         is_passed: impl Fn(&str) -> bool,
     ) -> Self {
-        let withheld = self.withheld.iter().filter(|name| !is_passed(name)).cloned().collect();
+        let withheld = self.withheld().iter().filter(|name| !is_passed(name)).cloned().collect();
         Self::in_directory(directory, args, withheld)
+    }
+
+    fn withheld(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.withheld.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes whether the program reports its lookups. Returns `true` if a search has waited for that.
+    pub(crate) fn begin(&self, reports_lookups: bool) -> bool {
+        let has_waited = !self.is_searched();
+        self.reports_lookups.get_or_init(|| reports_lookups);
+        has_waited && self.is_searched()
+    }
+
+    pub(crate) fn reports_lookups(&self) -> bool {
+        self.reports_lookups.get() == Some(&true)
+    }
+
+    /// Returns `false` for the code of a make or a shell, unless it is known to report nothing.
+    fn is_searched(&self) -> bool {
+        self.language.is_none_or(|language| language.accessors != SIGIL)
+            || self.reports_lookups.get() == Some(&false)
+    }
+
+    /// Returns `true` if a variable is withheld. `None` stands for any that not every session has.
+    pub(crate) fn lacks(&self, name: Option<&str>) -> bool {
+        let withheld = self.withheld();
+        name.map_or_else(
+            || !withheld.iter().all(|name| is_ambient(name)),
+            |name| withheld.contains(name),
+        )
+    }
+
+    /// Notes that the script has removed a variable, or all of them. A native one would not see it either.
+    pub(crate) fn unset(&self, name: Option<&str>) {
+        self.withheld().retain(|withheld| name.is_some_and(|name| name != withheld));
     }
 
     pub(crate) fn has_language_of(&self, other: &Self) -> bool {
@@ -108,7 +146,7 @@ impl Script {
         let name = command
             .trim_end_matches(|character: char| character.is_ascii_digit() || character == '.');
         let language = LANGUAGES.iter().find(|language| language.commands.contains(&name));
-        let mut script = Self { language, withheld, ..Self::default() };
+        let mut script = Self { language, withheld: withheld.into(), ..Self::default() };
         let is_option = |arg: &OsString| matches!(arg.as_encoded_bytes(), [b'-', _, ..]);
         let operand = rest.iter().find(|arg| !is_option(arg));
         script.is_piped = language.is_some()
@@ -146,7 +184,7 @@ impl Script {
 
     /// Checks a name that the program has passed to `getenv`.
     pub(crate) fn asked(&self, name: &str) -> Variables {
-        let named = self.withheld.get(name).filter(|name| !is_ambient(name)).cloned();
+        let named = self.withheld().get(name).filter(|name| !is_ambient(name)).cloned();
         // Other programs, and the libraries of other interpreters, ask for many variables by habit.
         let steer_script = named.is_some()
             && self.language.is_some_and(|language| language.accessors.contains(&"getenv"));
@@ -158,6 +196,7 @@ impl Script {
         let mut text = Vec::new();
         let is_library = path.iter().any(|name| name == "site-packages" || name == "node_modules");
         if !is_library
+            && self.is_searched()
             && path.is_file()
             && self.searched.lock().is_ok_and(|mut searched| searched.insert(path.into()))
         {
@@ -170,6 +209,9 @@ impl Script {
 
     /// Searches code for variables. `is_main` is `false` for the modules of a script.
     pub(crate) fn in_code(&self, code: &[u8], is_main: bool) -> Variables {
+        if !self.is_searched() {
+            return Variables::default();
+        }
         let text = String::from_utf8_lossy(code);
         let code = Vec::from_iter(text.lines().filter(|line| !is_comment(line))).join("\n");
         let accessors = self.language.map_or(&[][..], |language| language.accessors);
@@ -187,9 +229,9 @@ impl Script {
         names.extend(quoted.into_iter().filter(|text| is_indirect && looks_like_variable(text)));
         let is_missed =
             |name: &&String| names.contains(name.as_str()) && (is_main || !is_ambient(name));
-        let named = BTreeSet::from_iter(self.withheld.iter().filter(is_missed).cloned());
+        let named = BTreeSet::from_iter(self.withheld().iter().filter(is_missed).cloned());
         Variables {
-            unknown: is_main && is_indirect && !self.withheld.iter().all(|name| is_ambient(name)),
+            unknown: is_main && is_indirect && !self.withheld().iter().all(|name| is_ambient(name)),
             steer_script: self.language.is_some() && !named.iter().all(|name| is_ambient(name)),
             named,
         }
@@ -275,6 +317,7 @@ mod tests {
             ("grep", "env", ("", false, false)),
         ] {
             let script = Script::new(&[command.into()], ["DRY", "USER"].map(Into::into).into());
+            script.begin(false);
             let found = script.in_code(code.as_bytes(), true);
             let named = String::from_iter(found.named);
             assert_eq!((named.as_str(), found.unknown, found.steer_script), expected, "{code}");

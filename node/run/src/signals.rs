@@ -7,7 +7,7 @@ use std::{
     io,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicU8, AtomicU32, Ordering::SeqCst},
+        atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering::SeqCst},
     },
     thread,
     time::{Duration, Instant},
@@ -21,6 +21,8 @@ use platform::{
     signals as host,
 };
 
+use crate::{View, unit::Fact, view::INCOMPLETE};
+
 /// The signals that ask a program to end: `SIGHUP`, `SIGINT`, `SIGQUIT` and `SIGTERM`.
 const URGENT: [i32; 4] = [1, 2, 3, 15];
 
@@ -28,8 +30,10 @@ const URGENT: [i32; 4] = [1, 2, 3, 15];
 const OTHERS: [i32; 3] = [10, 12, 14];
 
 pub(crate) const SIGPIPE: i32 = 13;
-const SIGKILL: i32 = 9;
-const SIGCHLD: i32 = 17;
+pub(crate) const SIGKILL: i32 = 9;
+pub(crate) const SIGTERM: i32 = 15;
+const SIGINT: i32 = 2;
+pub(crate) const SIGCHLD: i32 = 17;
 
 /// `SIGCHLD`, `SIGCONT`, `SIGTSTP` and `SIGWINCH`. None ends a process, so they are watched only
 /// once the program asks for them.
@@ -52,14 +56,22 @@ pub(crate) struct Signals {
     dispositions: [AtomicU8; 32],
     /// One bit for each signal that waits for its handler.
     pending: AtomicU32,
+    /// The signals that an earlier program of this process has blocked, and those that have arrived.
+    held: AtomicU32,
+    held_pending: AtomicU32,
+    /// `true` once the program has got the `SIGTERM` of a stopped run.
+    knows_stop: AtomicBool,
+    /// `true` once a thread has begun to end this process.
+    is_ending: AtomicBool,
     watcher: OnceLock<Watcher>,
 }
 
 /// The parts that exist only once the signals of this process are taken over.
 struct Watcher {
     bell: Option<Bell>,
-    /// Runs before a signal ends this process.
-    clean_up: Box<dyn Fn() + Send + Sync>,
+    view: Arc<View>,
+    /// `true` if the caller has ignored `SIGINT` for the whole run.
+    ignores_ctrl_c: bool,
 }
 
 /// A pipe that becomes readable when a signal has arrived.
@@ -81,19 +93,17 @@ impl Bell {
 }
 
 impl Signals {
-    /// Takes over the signals of this process for good. Calls `clean_up` before one ends it.
-    pub(crate) fn watch(
-        self: &Arc<Self>,
-        clean_up: impl Fn() + Send + Sync + 'static,
-    ) -> io::Result<()> {
+    /// Takes over the signals of this process for good.
+    pub(crate) fn watch(self: &Arc<Self>, view: Arc<View>) -> io::Result<()> {
         let watched = URGENT.into_iter().chain(OTHERS);
         let ignored = host::ignored();
         for signal in watched.clone().filter(|signal| ignored.contains(signal)) {
             self.dispose(signal as usize, Some(IGNORE));
         }
+        let ignores_ctrl_c = ignored.contains(&SIGINT);
         let bell = Bell::new()?;
         let this = self.clone();
-        self.watcher.get_or_init(|| Watcher { bell, clean_up: Box::new(clean_up) });
+        self.watcher.get_or_init(|| Watcher { bell, view, ignores_ctrl_c });
         host::watch(watched, move |signal| this.arrived(signal))
     }
 
@@ -105,14 +115,16 @@ impl Signals {
         self.watcher.get()?.bell.as_ref()
     }
 
-    /// Returns the id of a new process, or 0 in that process.
-    pub(crate) fn fork(&self) -> Result<i32, Errno> {
+    /// Returns the id of a new process, or 0 in that process, which begins with `enter`.
+    pub(crate) fn fork(&self, enter: impl FnOnce()) -> Result<i32, Errno> {
         let old = self.first_bell().ok_or(Errno::NOSYS)?.newest();
         let new = Bell::new().ok().flatten().ok_or(Errno::MFILE)?;
         platform::internal::watch_signal_too(SIGCHLD).or(Err(Errno::NOSYS))?;
         platform::internal::children::fork(|| {
+            enter();
             old.next.get_or_init(|| new.into());
             self.pending.store(0, SeqCst);
+            self.held_pending.store(0, SeqCst);
         })
     }
 
@@ -122,8 +134,77 @@ impl Signals {
             let _ = disposition.compare_exchange(HANDLE, DEFAULT, SeqCst, SeqCst);
         }
         while let Some(signal) = self.take() {
-            self.take_default_action(signal as i32);
+            self.pass_on(signal as i32);
         }
+    }
+
+    /// Returns the blocked signals that outlast `exec`, and replaces them unless `new` is `None`.
+    pub(crate) fn hold(&self, new: Option<u32>) -> u32 {
+        let Some(new) = new else { return self.held.load(SeqCst) };
+        let old = self.held.swap(new, SeqCst);
+        let released = self.held_pending.fetch_and(new, SeqCst) & !new;
+        (1..32)
+            .filter(|signal| released >> signal & 1 != 0)
+            .for_each(|signal| self.pass_on(signal));
+        old
+    }
+
+    fn pass_on(&self, signal: i32) {
+        if !self.post(signal) {
+            self.take_default_action(signal);
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.watcher.get().is_some_and(|watcher| watcher.view.unit.holds(Fact::Stopped))
+    }
+
+    /// Ends the program if its run has been stopped. A handler of `SIGTERM` gets some time first, in
+    /// which make removes its unfinished targets. Returns `true` if that time begins.
+    pub(crate) fn heed_stop(self: &Arc<Self>) -> bool {
+        if !self.is_stopped() {
+            return false;
+        }
+        if self.dispositions[SIGTERM as usize].load(SeqCst) != HANDLE
+            && !self.knows_stop.load(SeqCst)
+        {
+            self.take_default_action(SIGTERM);
+        }
+        if self.knows_stop.swap(true, SeqCst) {
+            return false;
+        }
+        self.hold(Some(0));
+        self.post(SIGTERM);
+        let this = self.clone();
+        let end_later = move || {
+            thread::sleep(DELIVERY_TIMEOUT);
+            this.take_default_action(SIGTERM);
+        };
+        if thread::Builder::new().spawn(end_later).is_err() {
+            self.take_default_action(SIGTERM);
+        }
+        true
+    }
+
+    /// Returns only in the first thread that wants to end this process, so that a signal and the
+    /// program's own exit cannot overtake each other.
+    pub(crate) fn claim_end(&self) {
+        while self.is_ending.swap(true, SeqCst) {
+            thread::sleep(DELIVERY_TIMEOUT / 100);
+        }
+    }
+
+    /// Lets signals end this process again, after its program has exited.
+    pub(crate) fn release_end(&self) {
+        self.is_ending.store(false, SeqCst);
+    }
+
+    pub(crate) fn is_ignored(&self, signal: i32) -> bool {
+        self.dispositions[signal as usize].load(SeqCst) == IGNORE
+    }
+
+    fn is_child(&self) -> bool {
+        self.watcher.get().is_some_and(|watcher| !watcher.view.unit.is_first())
     }
 
     /// Waits for any signal, such as that for the end of a child. Fails if one is pending.
@@ -138,10 +219,17 @@ impl Signals {
     }
 
     /// Passes a signal on. If the program does not take an urgent one in time, the default applies.
-    fn arrived(&self, signal: i32) {
-        if !self.post(signal) {
+    fn arrived(self: &Arc<Self>, signal: i32) {
+        if signal == SIGTERM && self.is_stopped() {
+            self.heed_stop();
+            return;
+        }
+        // make and the shell would wait for a child that ignores Ctrl-C.
+        let is_watched = self.watcher.get().is_some_and(|watcher| !watcher.ignores_ctrl_c);
+        if signal == SIGINT && is_watched && self.is_child() && self.is_ignored(SIGINT) {
             self.take_default_action(signal);
         }
+        self.pass_on(signal);
         let deadline = Instant::now() + DELIVERY_TIMEOUT;
         while URGENT.contains(&signal) && self.pending.load(SeqCst) >> signal & 1 != 0 {
             if Instant::now() > deadline {
@@ -154,14 +242,17 @@ impl Signals {
     /// Returns `false` if the program neither handles nor ignores the signal.
     fn post(&self, signal: i32) -> bool {
         let disposition = self.dispositions[signal as usize].load(SeqCst);
-        if disposition == HANDLE {
+        let is_held = self.held.load(SeqCst) >> signal & 1 != 0;
+        if is_held {
+            self.held_pending.fetch_or(1 << signal, SeqCst);
+        } else if disposition == HANDLE {
             self.pending.fetch_or(1 << signal, SeqCst);
         }
         // This fails only if the bell is ringing already.
         if let Some(bell) = self.bell() {
             let _ = writev(&bell.writer, &[io::IoSlice::new(&[1])]);
         }
-        disposition != DEFAULT
+        is_held || disposition != DEFAULT
     }
 
     /// Sends `SIGPIPE` to the program. Returns `true` if the program handles or ignores it.
@@ -180,12 +271,17 @@ impl Signals {
         crate::screen::restore();
         // A shell leaves a loop only for a signal, and not for an exit code. tar forgives its
         // children only a real `SIGPIPE`.
-        let is_child = self.first_bell().is_some_and(|bell| bell.next.get().is_some());
+        let is_child = self.is_child();
         let dies = URGENT.contains(&signal)
             || OTHERS.contains(&signal)
             || (is_child && [SIGKILL, SIGPIPE].contains(&signal));
         if let Some(watcher) = self.watcher.get().filter(|_| dies) {
-            (watcher.clean_up)();
+            self.claim_end();
+            let ends_stopped_run = signal == SIGTERM && !is_child && self.is_stopped();
+            watcher.view.leave();
+            if ends_stopped_run {
+                platform::internal::children::exit(INCOMPLETE as u8);
+            }
             host::die_of(signal);
         }
         false

@@ -13,6 +13,7 @@ mod listing;
 mod locks;
 mod lookup;
 mod memory;
+mod missing;
 mod paths;
 mod plain;
 mod poll;
@@ -26,7 +27,6 @@ use std::{
     collections::BTreeSet, ffi::OsString, io, iter, path::PathBuf, sync::Arc, time::Instant,
 };
 
-use exec::Limiter;
 use platform::{
     paths::Real as _,
     posix::{
@@ -38,8 +38,11 @@ use sandbox::wasi::MODULE;
 use wasmtime::{Caller, Extern, Linker};
 use wasmtime_wasi::I32Exit;
 
-use crate::{Grant, Grants, RunError, resolve::open_exactly, signals::Signals, view::View};
-use descriptors::{Descriptor, Descriptors, Rights, Role};
+use crate::{
+    Grant, Grants, RunError, resolve::open_exactly, signals::Signals, unit::Budget, view::View,
+};
+pub(crate) use descriptors::Descriptor;
+use descriptors::{Descriptors, Rights, Role};
 use memory::Memory;
 use socket::Listener;
 
@@ -48,7 +51,7 @@ const DELIVER: &str = "assize_signal";
 
 /// The state of a running program.
 pub(crate) struct Guest {
-    pub(crate) limiter: Limiter,
+    pub(crate) limiter: Budget,
     pub(crate) family: children::Family,
     args: Vec<OsString>,
     env: Vec<OsString>,
@@ -102,7 +105,7 @@ impl Guest {
         let mut added = socket::listen_variables(&listeners);
         added.retain(|(name, _)| grants.env.iter().all(|(given, _)| given != name));
         Ok(Self {
-            limiter: Limiter::new(grants.memory),
+            limiter: Budget::new(grants),
             args,
             env: [env, &variables(&added)].concat(),
             view: grants.view.clone(),
@@ -151,7 +154,7 @@ fn open_root(view: &View) -> Result<Descriptor, RunError> {
     Ok(Descriptor::new(fd, Role::Root, Rights::READ).named("/"))
 }
 
-fn open_null() -> Result<OwnedFd, Errno> {
+pub(crate) fn open_null() -> Result<OwnedFd, Errno> {
     fs::open(std::path::Path::new("/dev/null"), OFlags::RDWR | OFlags::CLOEXEC, Mode::empty())
 }
 
@@ -248,6 +251,8 @@ fn perform(
         if let Some(view) = &guest.view {
             view.settle_claims();
         }
+        // The program must not see the result of a call that has stopped the run, here or elsewhere.
+        guest.signals.heed_stop();
         if let Some(end) = guest.end.take() {
             return Err(end);
         }

@@ -8,6 +8,7 @@ mod arguments;
 mod child;
 mod identities;
 mod links;
+pub(crate) mod notices;
 mod refusals;
 mod scratch;
 mod spellings;
@@ -18,7 +19,7 @@ use std::{
     ffi::OsStr,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -29,11 +30,13 @@ use platform::{
 };
 
 use crate::{
-    Grant,
+    Grant, pins,
     resolve::{literally, resolve, trace},
     script::Script,
+    unit::{Fact, Unit},
 };
 pub(crate) use arguments::paths_in;
+pub(crate) use refusals::INCOMPLETE;
 pub use refusals::{Missed, Refusal};
 pub use spellings::Ambiguous;
 pub(crate) use target::{Stream, Target, Use};
@@ -113,7 +116,11 @@ pub struct View {
     /// The directory that records the symlinks that programs have made.
     link_records: Option<PathBuf>,
     temporary: Option<Arc<scratch::Temporary>>,
-    claims: Arc<Mutex<scratch::Claims>>,
+    /// The claims that the current call may have left without a file.
+    unsettled: Mutex<BTreeSet<PathBuf>>,
+    linked_pins: OnceLock<pins::Linked>,
+    pub(crate) unit: Arc<Unit>,
+    audience: Arc<notices::Audience>,
     refusals: Arc<Mutex<refusals::Refusals>>,
 }
 
@@ -243,7 +250,8 @@ impl View {
         from.unwrap_or_else(|| if is_absolute() { Path::new("/") } else { self.current() })
     }
 
-    /// Returns the readable file that a path names if it has no symlinks, without asking the system.
+    /// Returns the readable file that a path names if it has no symlinks, without asking the system
+    /// about it. The caller must not use a file for which [`View::may_be_guarded`] holds.
     pub(crate) fn shortcut(&self, from: Option<&Path>, text: &Path) -> Option<Target> {
         if let Some(mounted) = from.filter(|directory| self.is_mounted(directory)) {
             return Some(Target::File { path: literally(mounted, text, None)?, writable: false });
@@ -252,13 +260,27 @@ impl View {
         // Another spelling of a hidden path could pass the checks.
         let is_plain = !IGNORES_CASE
             && self.ambiguous().is_none()
-            && !self.is_hidden(&path)
+            && !self.has_hidden_name(&path)
             && !is_within(&path, "/dev".as_ref());
-        let level = self.access(&path)?;
+        let is_ordinary = path.parent().is_some_and(|parent| self.is_open_project(parent));
+        let level = match is_ordinary {
+            true => Level::Write,
+            false => self.access(&path).filter(|_| !self.is_hidden(&path))?,
+        };
         if !is_plain || self.prepare_temporary(&path).is_err() {
             return None;
         }
         Some(Target::File { path, writable: level == Level::Write })
+    }
+
+    /// Returns `true` for a path in the current directory, if no rule for dotfiles can apply to it.
+    fn is_open_project(&self, path: &Path) -> bool {
+        let has_no_dotfiles =
+            self.user_home.as_ref().is_none_or(|home| !is_within(home, &self.current));
+        paths::SETTINGS_IN_HOME.is_empty()
+            && has_no_dotfiles
+            && is_within(path, &self.current)
+            && self.usual_name(path).is_none()
     }
 
     /// Resolves and checks a path that a program has passed.
@@ -271,7 +293,9 @@ impl View {
     ) -> Result<Target> {
         let follow = purpose.follows(text, follows)?;
         let path = self.start(from, text).join(text);
-        if from.is_some_and(|directory| self.is_mounted(directory)) {
+        if purpose == Use::Write && self.unit.holds(Fact::Stopped) {
+            Err(Errno::ACCESS)
+        } else if from.is_some_and(|directory| self.is_mounted(directory)) {
             self.mounted(&path, follow, purpose)?.spelled(text)
         } else if let Some(number) = stdio_number(&path) {
             Ok(Target::Stdio(number))
@@ -299,6 +323,7 @@ impl View {
             if purpose.changes()
                 && let Target::File { path, .. } = &target
             {
+                self.check_pins(path, purpose)?;
                 self.check_change(path, purpose)?;
             }
             target.spelled(text)
@@ -354,25 +379,24 @@ impl View {
 
     /// Returns the highest access that any grant gives to `path`.
     fn access(&self, path: &Path) -> Option<Level> {
-        let has_no_dotfiles =
-            self.user_home.as_ref().is_none_or(|home| !is_within(home, &self.current));
-        if paths::SETTINGS_IN_HOME.is_empty()
-            && has_no_dotfiles
-            && is_within(path, &self.current)
-            && self.usual_name(path).is_none()
-        {
+        if self.is_open_project(path) {
             return Some(Level::Write);
         }
         let is_module = |at: &Path| {
             self.modules.as_deref() == Some(at) && (self.script.is_module(path) || path.is_dir())
         };
         let mut found = None;
-        let claims = locked(&self.claims);
+        let claims = self.unit.claims.current();
         for at in path.ancestors() {
             found = found
                 .max(self.granted.get(at).copied())
                 .max(is_module(at).then_some(Level::Read))
-                .max(claims.paths.contains(at).then_some(Level::Write));
+                .max(
+                    claims
+                        .texts
+                        .contains(at.as_os_str().as_encoded_bytes())
+                        .then_some(Level::Write),
+                );
             // A grant of the home directory does not extend into its dotfiles.
             if found == Some(Level::Write) || self.is_dotfile(at) {
                 break;

@@ -60,11 +60,6 @@ class Commands(Installed):
         (self.here / "a.lua").write_text("if arg[1] then print(arg[1]) else os.execute('./large a.lua inner') end")
         self.prints("chmod +x large; busybox sh -c './large a.lua'", "inner")
 
-    def test_missing_variable_protects_files(self):
-        (self.here / "Makefile").write_text("clean:\n\trm -f $(PREFIX)Makefile\n")
-        self.assertIn("--env PREFIX", self.shell("PREFIX=old- make", 2).stderr)
-        self.assertTrue((self.here / "Makefile").exists())
-
     def test_children_share_the_temporary_directory(self):
         self.prints("busybox sh -c 'a=$(mktemp); echo kept >$a; cat $a; rm $a'; ls $TMPDIR", "kept")
 

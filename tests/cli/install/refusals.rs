@@ -75,6 +75,11 @@ fn arguments_grant_what_they_plainly_name() {
         ("app", "'see ../other/a'", "r../other/a", ACCESS),
         ("app", "'.read ../other'", "r../other/a", ACCESS),
         ("app", "'.read ../.rc'", "r../.rc", ACCESS),
+        ("app", "PREFIX=../other", "w../other/a", 0),
+        ("app", "'--form=f=@../other/a;type=x'", "r../other/a", 0),
+        ("app", "-d@../other/a", "r../other/a", 0),
+        ("app", "'s/x=../other/a'", "r../other/a", ACCESS),
+        ("app", "DIR=$HOME", "r../other/a", ACCESS),
         (".", ".rc", "r.rc", 0),
         (".", ".rc", "w.rc", PERM),
         ("app", "../other/main.lua", "r../other/lib/b.lua", 0),
@@ -109,9 +114,40 @@ fn script_without_its_variable_destroys_nothing() {
         .write("part.py", "os.getenv('DRY')")
         .write("old", "");
     shell.fails("printf mold | DRY=1 python clean", ACCESS, "--env DRY");
-    shell.fails("printf wnew | DRY=1 python clean", 0, "--env DRY");
-    shell.fails("printf rpart.py | DRY=1 python new", 0, "--env DRY");
+    shell.fails("printf wnew | DRY=1 python clean", INCOMPLETE, "--env DRY");
+    shell.fails("printf rpart.py | DRY=1 python new", INCOMPLETE, "--env DRY");
     shell.ok("assize allow python --env DRY; printf mold | DRY=1 python clean");
+}
+
+#[test]
+fn no_program_changes_pins() {
+    let shell = Shell::with("x", &intruder());
+    shell.ok("mkdir -p work/{sub/assize-tools,plain,shared}; cd work; assize allow x --all
+        touch sub/assize-tools.json sub/assize-tools/lua.json shared/lock; ln -s shared/lock assize.lock");
+    for call in [
+        "wsub/assize-tools.json",
+        "osub/assize-tools.json",
+        "lsub/assize-tools.json",
+        "wsub/assize-tools/new.json",
+        "msub/assize-tools",
+        "msub",
+        "wplain/assize-tools.json",
+        "wplain/ASSIZE.lock",
+        "kplain/assize-tools",
+    ] {
+        shell.fails(
+            &format!("cd work; printf {call} | x sub/assize-tools.json"),
+            PERM,
+            "may not change",
+        );
+        shell.fails(&format!("cd work; printf {call} | assize run -f .. x --dir ."), PERM, "");
+    }
+    for call in ["wshared/lock", "mshared", "massize.lock"] {
+        shell.fails(&format!("cd work; printf {call} | x"), PERM, "may not change");
+    }
+    shell.ok(
+        "cd work; printf rsub/assize-tools.json | x; printf wshared/other | x; printf mplain | x",
+    );
 }
 
 #[test]

@@ -6,9 +6,15 @@ use std::{
     net::{TcpListener, TcpStream, ToSocketAddrs as _, UdpSocket},
 };
 
-use wasip2::http::{
-    outgoing_handler,
-    types::{Fields, OutgoingRequest, Scheme},
+use wasip2::{
+    filesystem::{
+        preopens::get_directories,
+        types::{DescriptorFlags, OpenFlags, PathFlags},
+    },
+    http::{
+        outgoing_handler,
+        types::{Fields, OutgoingRequest, Scheme},
+    },
 };
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -22,6 +28,17 @@ fn main() -> Result<(), Box<dyn Error>> {
         ["link", from, to] => std::fs::hard_link(from, to)?,
         #[expect(deprecated, reason = "the replacement is not stable for WASI")]
         ["symlink", from, to] => std::fs::soft_link(from, to)?,
+        ["list-root"] => {
+            let listing = get_directories()[0].0.read_directory()?;
+            while let Some(entry) = listing.read_directory_entry()? {
+                println!("{}", entry.name);
+            }
+        }
+        ["read-output"] => {
+            let (flags, mode) = (OpenFlags::empty(), DescriptorFlags::WRITE);
+            let output = get_directories()[0].0.open_at(PathFlags::empty(), "dev/stderr", flags, mode)?;
+            io::stdout().write_all(&output.read_via_stream(0)?.blocking_read(99)?)?;
+        }
         ["lookup", name] => println!("{:?}", (name, 0).to_socket_addrs()?),
         ["tcp", to] => _ = io::copy(&mut TcpStream::connect(to)?, &mut io::stdout())?,
         ["serve-tcp", own] => {

@@ -3,16 +3,19 @@
 PACKAGES can name a directory to use instead of packages/.
 """
 
+import base64
 import contextlib
 import gzip
 import http.server
 import os
+import select
 import shutil
 import socket
 import ssl
 import struct
 import subprocess
 import tempfile
+import termios
 import threading
 import unittest
 from pathlib import Path
@@ -180,6 +183,25 @@ class Set(unittest.TestCase):
             self.assertIn("ginger", Path("../jar").read_text())
         run(f"umask 022; chmod 600 ../jar; {self.curl} -L --compressed -c ../jar {url}/moved")
         self.assertEqual(Path("../jar").stat().st_mode & 0o777, 0o600)
+
+    def test_form_names_its_file(self):
+        Path("../part").write_text("ginger")
+        self.assertIn(b"ginger", run(f"{self.curl} -F 'file=@../part;type=text/plain' {self.serve()}"))
+
+    def test_typed_password_is_hidden(self):
+        screen, terminal = os.openpty()
+        self.addCleanup(os.close, screen)
+        self.addCleanup(os.close, terminal)
+        line = f"{self.curl} -v -u ann {self.serve()}/gzip -o /dev/null"
+        with subprocess.Popen(["setsid", "-cw", "sh", "-c", line], stdin=terminal, stdout=terminal, stderr=terminal):
+            shown = b""
+            for awaited, typed in [(b"'ann':", b"ginger\n"), (base64.b64encode(b"ann:ginger"), b"")]:
+                while awaited not in shown:
+                    self.assertTrue(select.select([screen], [], [], 60)[0], shown)
+                    shown += os.read(screen, 4096)
+                os.write(screen, typed)
+        self.assertNotIn(b"ginger", shown)
+        self.assertTrue(termios.tcgetattr(terminal)[3] & termios.ECHO)
 
     def test_server_answers_parallel_requests(self):
         webfsd = self.install("webfsd")

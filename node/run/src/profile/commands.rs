@@ -3,31 +3,36 @@
 use std::{
     ffi::OsString,
     fmt,
-    io::{IoSlice, IoSliceMut, Read as _},
+    io::Read as _,
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
+use access::internal::absent_command;
 use exec::{Limits, Modules};
 use local::cache::Cache;
-use platform::posix::{
-    fs::{self, Access, Mode, OFlags},
-    io::{Errno, OwnedFd, Result, into_file, readv, writev},
+use platform::{
+    paths::Real as _,
+    posix::{
+        fs::{self, Access, Mode, OFlags},
+        io::{Errno, Result, into_file},
+    },
+    shell::{find_command, search_path},
 };
 use protocol::name::Name;
 use sandbox::module::MODULE_BYTES_MAX;
 
-use super::{CURRENT, Installed, Profile, extras::entries};
+use super::{CURRENT, Installed, Profile, extras::entries, projects};
 use crate::{
     Grants, RunError, View,
     program::resolve,
-    resolve::open_exactly,
-    view::{Target, Use},
+    resolve::{last_name, open_exactly},
+    view::{Target, Use, notices::Notice},
 };
 
 /// A program finds every command in each of these directories, and in those of the launchers.
-const DIRECTORIES: [&str; 3] = ["/bin", "/usr/bin", "/usr/local/bin"];
+pub(crate) const DIRECTORIES: [&str; 3] = ["/usr/local/bin", "/usr/bin", "/bin"];
 
 /// The directory of a package with the commands that only its children get.
 const BUNDLED: &str = "libexec/commands";
@@ -38,9 +43,8 @@ const SHELL: &str = "busybox";
 /// The interval at which a waiting program checks whether a compilation has ended.
 const COMPILATION_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Tells the user how a command has ended, and returns its exit code.
-pub type Reporter =
-    Box<dyn Fn(&str, &View, std::result::Result<i32, RunError>) -> u8 + Send + Sync>;
+/// Tells the user how a child has ended, and returns its exit code.
+pub type Reporter = fn(&str, std::result::Result<i32, RunError>) -> u8;
 
 /// The commands of one run.
 pub struct Commands {
@@ -51,9 +55,8 @@ pub struct Commands {
     /// The installed programs that have led to the running one, newest first.
     lineage: Mutex<Vec<Installed>>,
     report: Reporter,
-    first_process: u32,
-    /// A pipe through which children tell the first process that its result may be incomplete.
-    losses: OnceLock<[OwnedFd; 2]>,
+    /// The withheld commands that the user lets pass for absent ones.
+    absent: Vec<String>,
 }
 
 impl fmt::Debug for Commands {
@@ -85,10 +88,9 @@ impl Commands {
             cache: cache.clone(),
             generation: generation.into(),
             memory: program.memory,
+            absent: program.access.iter().filter_map(absent_command).map(Into::into).collect(),
             lineage: Mutex::new(vec![program]),
             report,
-            first_process: std::process::id(),
-            losses: OnceLock::new(),
         }
     }
 
@@ -104,11 +106,29 @@ impl Commands {
         Name::new(path.file_name().filter(|_| has_commands)?.to_str()?).ok()
     }
 
-    /// Returns a command of this run's generation, or else of the current one.
+    fn is_pinned(&self) -> bool {
+        projects::owner(&self.generation).is_some()
+    }
+
+    fn within(&self, generation: &str, name: &Name) -> Option<Installed> {
+        self.profile.command(generation, name).ok().map(|(_, program)| program)
+    }
+
+    /// Returns the command that a native program would find among those of Assize. A pinned tool
+    /// finds only those of its project, so that it works alike for every colleague.
     fn installed(&self, name: &Name) -> Option<Installed> {
-        let within = |generation| self.profile.command(generation, name).ok();
-        let (_, program) = [&*self.generation, CURRENT].into_iter().find_map(within)?;
-        Some(program)
+        if self.is_pinned() {
+            return self.within(&self.generation, name);
+        }
+        let generation_at = |directory: &PathBuf| {
+            let generation = directory.parent().filter(|_| directory.ends_with("bin"))?;
+            let is_own =
+                generation.parent()?.real().is_ok_and(|real| real == self.profile.directory);
+            is_own.then(|| generation.file_name()?.to_str().map(String::from))?
+        };
+        let on_path = Vec::from_iter(search_path().iter().filter_map(generation_at));
+        let mut generations = on_path.iter().map(String::as_str).chain([&self.generation, CURRENT]);
+        generations.find_map(|generation| self.within(generation, name))
     }
 
     /// Returns a command in a directory of the archive of `owner`, with the access of `owner`.
@@ -133,9 +153,35 @@ impl Commands {
         inside("bin").or_else(|| self.installed(name)).or_else(|| inside(BUNDLED)).or_else(shared)
     }
 
+    fn counts_as_absent(&self, name: &str) -> bool {
+        self.absent.iter().any(|absent| absent == name || absent == "*")
+    }
+
+    /// Returns the notice for a command that the run lacks, if it exists outside the run.
+    fn withheld(&self, name: &Name, path: &Path) -> Option<Notice> {
+        let in_shell = |shell: &Name| self.packaged(&self.within(CURRENT, shell)?, BUNDLED, name);
+        let shell = Name::new(SHELL).ok().filter(|_| self.is_pinned());
+        if self.counts_as_absent(name.as_str()) {
+            None
+        } else if self.is_pinned()
+            && let Ok((owner, _)) = self.profile.command(CURRENT, name)
+        {
+            Some(Notice::Unpinned(owner.to_string()))
+        } else if shell.is_some_and(|shell| name.as_str() == "sh" || in_shell(&shell).is_some()) {
+            Some(Notice::Unpinned(SHELL.into()))
+        } else {
+            let is_native = path.exists() || find_command(name.as_str()).is_some();
+            is_native.then(|| Notice::Native(name.to_string()))
+        }
+    }
+
     /// Answers a search of the `PATH`. Returns `None` for an ordinary file.
     pub(crate) fn inspect(&self, view: &View, path: &Path) -> Option<Result<Target>> {
-        let name = self.name_at(path).filter(|_| !view.shows(path))?;
+        let name = self.name_at(path)?;
+        let is_absent = self.counts_as_absent(name.as_str());
+        if view.shows(path) && !is_absent {
+            return None;
+        }
         if self.find(&name).is_some() {
             // Any executable file would do.
             return Some(Ok(Target::File {
@@ -143,10 +189,39 @@ impl Commands {
                 writable: false,
             }));
         }
-        if is_native(&name, path) {
-            view.seek_command(name.as_str());
+        self.withheld(&name, path).into_iter().for_each(|notice| view.seek_command(notice));
+        (is_absent || path.starts_with(&self.profile.home)).then_some(Err(Errno::NOENT))
+    }
+
+    /// Returns the machine code for an absolute path, and the installed program that it belongs to.
+    fn code_at(&self, view: &View, path: &Path) -> Result<(PathBuf, Option<Installed>)> {
+        let name = self.name_at(path);
+        let mut installed = name.as_ref().and_then(|name| self.find(name));
+        if let Some(name) = name.filter(|_| installed.is_none() && !view.shows(path)) {
+            // A search of the `PATH` goes on after the launchers.
+            let withheld =
+                self.withheld(&name, path).filter(|_| !path.starts_with(&self.profile.home));
+            view.refuse_command(withheld.ok_or(Errno::NOENT)?);
+            return Err(Errno::ACCESS);
         }
-        path.starts_with(&self.profile.home).then_some(Err(Errno::NOENT))
+        if installed.is_none() {
+            if let Some(code) = self.compile_file(view, path)? {
+                return Ok((code, None));
+            }
+            // A program that has the user's `PATH` can meet a native command before that of the run.
+            let is_on_path =
+                path.parent().is_some_and(|parent| search_path().contains(&parent.into()));
+            let name = last_name(path).to_string_lossy();
+            installed =
+                Name::new(&*name).ok().filter(|_| is_on_path).and_then(|name| self.find(&name));
+            if installed.is_none() && self.counts_as_absent(&name) {
+                return Err(Errno::NOENT);
+            } else if installed.is_none() {
+                view.refuse_command(Notice::Native(name.into()));
+            }
+        }
+        let program = installed.ok_or(Errno::ACCESS)?;
+        Ok((self.machine_code(&program)?, Some(program)))
     }
 
     /// Prepares the program at an absolute path. Fails with [`Errno::NOEXEC`] for a script.
@@ -158,17 +233,7 @@ impl Commands {
         args: &[OsString],
         mut env: Vec<OsString>,
     ) -> Result<Loaded> {
-        let name = self.name_at(path);
-        let installed = name.as_ref().and_then(|name| self.find(name));
-        let code = match (&installed, name) {
-            (Some(program), _) => self.machine_code(program)?,
-            (None, Some(name)) if !parent.shows(path) => {
-                // A search of the `PATH` goes on after the launchers.
-                let is_refused = is_native(&name, path) && !path.starts_with(&self.profile.home);
-                return Err(if is_refused { parent.refuse_native(path) } else { Errno::NOENT });
-            }
-            (None, _) => self.compile_file(parent, path)?,
-        };
+        let (code, installed) = self.code_at(parent, path)?;
         let mut args = if args.is_empty() { vec![path.into()] } else { args.to_vec() };
         let mut view = parent.for_child(directory, &args, |name| {
             env.iter().any(|entry| sets_variable(entry, name))
@@ -216,8 +281,9 @@ impl Commands {
         self.profile.cached_code(&self.cache, program).map_or_else(compile, Ok)
     }
 
-    /// Returns the machine code for an executable module among the files that a program can read.
-    fn compile_file(&self, view: &View, path: &Path) -> Result<PathBuf> {
+    /// Returns the machine code for an executable module among the files that a program can read, or
+    /// `None` for a native program.
+    fn compile_file(&self, view: &View, path: &Path) -> Result<Option<PathBuf>> {
         let Target::File { path: real, .. } = view.look_up(None, path, true, Use::Read)? else {
             return Err(Errno::ACCESS);
         };
@@ -227,13 +293,13 @@ impl Commands {
         let mut bytes = Vec::new();
         (&file).take(256).read_to_end(&mut bytes).or(Err(Errno::ACCESS))?;
         if !is_module(&bytes) {
-            return Err(if bytes.contains(&0) { view.refuse_native(path) } else { Errno::NOEXEC });
+            return if bytes.contains(&0) { Ok(None) } else { Err(Errno::NOEXEC) };
         }
         file.take(MODULE_BYTES_MAX).read_to_end(&mut bytes).or(Err(Errno::IO))?;
         let modules = Modules::new(&self.cache, &self.profile.executable);
         let limits = Limits { memory: self.memory, ..Limits::default() };
         let compiling = modules.compiled(&bytes, limits.process_memory(), limits.code(), |_| ());
-        modules.cached(&Modules::hash(&bytes)).map_or_else(|| compile(compiling), Ok)
+        modules.cached(&Modules::hash(&bytes)).map_or_else(|| compile(compiling), Ok).map(Some)
     }
 
     /// Notes that this process now runs a loaded program.
@@ -248,40 +314,18 @@ impl Commands {
         }
     }
 
-    /// Creates the pipe and the temporary directory that all processes of a run share.
-    pub(crate) fn prepare_fork(&self, view: &View) -> Result<()> {
-        if self.losses.get().is_none() {
-            let pipe = platform::signals::bell().or(Err(Errno::MFILE))?.ok_or(Errno::NOSYS)?;
-            self.losses.get_or_init(|| pipe);
-            view.share_temporary();
-        }
-        Ok(())
-    }
-
-    /// Settles the refusals of this process. Ends it if it is a child, which has no caller.
+    /// Ends this process if it is a child, which has no caller.
     pub(crate) fn finish(
         &self,
         command: &str,
         view: &View,
         ended: std::result::Result<i32, RunError>,
     ) -> std::result::Result<i32, RunError> {
-        let is_child = std::process::id() != self.first_process;
-        if let Ok(code) = ended {
-            view.settle_commands(code, is_child);
-        }
-        let Some([reader, writer]) = self.losses.get() else { return ended };
-        if !is_child {
-            if readv(reader, &mut [IoSliceMut::new(&mut [0])]) == Ok(1) {
-                view.lose_data();
-            }
+        if view.unit.is_first() {
             return ended;
         }
-        let ended = ended.map(|code| view.exit_code(code));
-        if view.take_loss() {
-            // If the pipe is full, the first process learns of a loss anyway.
-            let _ = writev(writer, &[IoSlice::new(&[1])]);
-        }
-        let code = (self.report)(command, view, ended);
+        view.leave();
+        let code = (self.report)(command, ended.map(|code| view.exit_code(code)));
         platform::internal::children::exit(code)
     }
 }
@@ -293,11 +337,6 @@ fn is_module(bytes: &[u8]) -> bool {
 /// Returns `true` if `entry` has the form `NAME=VALUE` for this name.
 fn sets_variable(entry: &OsString, name: &str) -> bool {
     entry.as_encoded_bytes().split(|byte| *byte == b'=').next() == Some(name.as_bytes())
-}
-
-/// Returns `true` if the command exists outside the sandbox, at `path` or on the user's `PATH`.
-fn is_native(name: &Name, path: &Path) -> bool {
-    path.exists() || platform::shell::find_command(name.as_str()).is_some()
 }
 
 /// Runs a compilation. No thread of it remains.

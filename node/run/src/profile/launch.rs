@@ -18,7 +18,11 @@ use store::{Archive, roots};
 
 use super::{Installed, Profile, commands::Commands, variables};
 use crate::{
-    Ambiguous, Event, Grants, Rule, RunError, View, program, script::Script, signals::Signals,
+    Ambiguous, Event, Grants, Rule, RunError, View, program,
+    script::Script,
+    signals::Signals,
+    unit::Fact,
+    view::{INCOMPLETE, notices::Notice},
 };
 
 /// The reason why an installed program cannot start.
@@ -62,24 +66,30 @@ impl Launch {
         on_event: impl Fn(Event) + Send + Sync + 'static,
     ) -> Result<i32, RunError> {
         let signals = Arc::new(Signals::default());
-        let view = self.view.clone();
-        signals
-            .watch(move || view.clean_up())
-            .map_err(|error| RunError::Start(error.to_string()))?;
+        signals.watch(self.view.clone()).map_err(|error| RunError::Start(error.to_string()))?;
         let ended = crate::run_with(
             compiled,
             self.grants,
             self.args,
-            signals,
+            signals.clone(),
             self.commands,
             Box::new(on_event),
         )
         .await;
-        if ended.is_ok() {
-            self.view.finish();
+        let view = self.view;
+        let is_stopped = view.unit.holds(Fact::Stopped);
+        let leaves_others = !is_stopped && !view.unit.wait_for_others();
+        signals.claim_end();
+        if leaves_others {
+            view.lose(Notice::Leftovers);
         }
-        self.view.clean_up();
-        ended.map(|code| self.view.exit_code(code))
+        view.unit.leave();
+        if ended.is_ok() {
+            view.finish();
+        }
+        view.leave();
+        signals.release_end();
+        ended.map(|code| if is_stopped { INCOMPLETE } else { view.exit_code(code) })
     }
 }
 
@@ -168,6 +178,7 @@ impl Profile {
         for permission in &program.access {
             match permission {
                 _ if let Some(pattern) = permission.settings() => view.add_settings(pattern),
+                _ if access::internal::absent_command(permission).is_some() => {}
                 Permission::Read(path) => grant(&mut view, path, false, user_home.as_deref()),
                 Permission::Write(path) => grant(&mut view, path, true, user_home.as_deref()),
                 // The caller's own `PWD` may be missing, or out of date.

@@ -87,15 +87,15 @@ pub(super) fn select(
 fn is_setting(command: &str, name: &str) -> bool {
     let Some(suffix) = name.strip_prefix(command) else { return false };
     let without_version = suffix.trim_start_matches(char::is_numeric);
-    let is_usual =
-        suffix.starts_with('_') || ["", "ENV", "LIB", "OPT", "PATH"].contains(&without_version);
+    let is_usual = suffix.starts_with('_')
+        || ["", "ENV", "FLAGS", "LEVEL", "LIB", "OPT", "PATH"].contains(&without_version);
     is_usual && !SECRET.iter().any(|part| name.contains(part))
 }
 
 /// Returns `false` for the variables that a user cannot pass on. `PWD` is a package's choice, because
-/// it changes the paths that a program passes.
+/// it changes the paths that a program passes. Each shell has its own `_`.
 pub(super) fn can_be_granted(name: &str) -> bool {
-    !name.starts_with("ASSIZE_") && name != "PWD"
+    !name.starts_with("ASSIZE_") && name != "PWD" && name != "_"
 }
 
 #[cfg(test)]

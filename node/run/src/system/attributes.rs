@@ -5,7 +5,7 @@ use platform::posix::{
     io::{Errno, Result},
 };
 
-use super::{Call, descriptors::Role, lookup::Name};
+use super::{Call, Guest, descriptors::Role, lookup::Name};
 use crate::view::{Target, Use};
 
 /// Values of the WASI type `rights`.
@@ -109,7 +109,7 @@ impl Call<'_> {
     }
 
     fn stat(&mut self, name: &Name) -> Result<Stat> {
-        self.guest.with_target(name, Use::Inspect, |guest, target| match &target {
+        let inspect = |guest: &mut Guest, target: Target| match &target {
             Target::File { path, .. } => {
                 let (directory, last) = guest.recent_parent(path)?;
                 let stat = fs::statat(directory, last, AtFlags::SYMLINK_NOFOLLOW)?;
@@ -119,7 +119,8 @@ impl Call<'_> {
             Target::Passage(path) => fs::stat(path).map(without_details),
             Target::Stdio(fd) => fs::fstat(&guest.descriptors.get(*fd)?.fd),
             Target::Stream(stream) => Ok(stream.stat),
-        })
+        };
+        self.guest.with_target(name, Use::Inspect, inspect, |stat| Ok(*stat))
     }
 
     #[allow(clippy::unnecessary_cast, reason = "the types depend on the processor")]

@@ -18,12 +18,10 @@ use super::{
 };
 use crate::{
     profile::commands::{Commands, Loaded},
-    signals,
+    signals::{self, SIGCHLD},
+    unit::{Fact, Unit, own_id},
     view::View,
 };
-
-/// Maximum number of children of one process that it has not waited for.
-const CHILDREN_MAX: usize = 1024;
 
 /// Maximum number of ancestors of a process, as in a build.
 const ANCESTORS_MAX: usize = sandbox::spawn::ANCESTORS_MAX;
@@ -48,8 +46,8 @@ pub(crate) struct Family {
     /// `None` if the program cannot start others.
     pub(crate) commands: Option<Arc<Commands>>,
     children: BTreeSet<i32>,
-    /// The processes of this run from which this one descends, oldest first.
-    ancestors: Vec<i32>,
+    /// The number of processes of this run from which this one descends.
+    depth: usize,
     /// The program that `exec` will start.
     pub(crate) loaded: Option<Loaded>,
     /// The descriptors of that program, once `exec` has been called.
@@ -62,13 +60,14 @@ impl Family {
     }
 }
 
-fn own_id() -> i32 {
-    std::process::id().cast_signed()
-}
-
 impl Call<'_> {
     fn commands(&self) -> Result<(Arc<Commands>, Arc<View>)> {
-        self.guest.family.commands.clone().zip(self.guest.view.clone()).ok_or(Errno::NOSYS)
+        let both = self.guest.family.commands.clone().zip(self.guest.view.clone());
+        match both.ok_or(Errno::NOSYS)? {
+            // A handler of `SIGTERM` must not carry on the work of a stopped run.
+            (_, view) if view.unit.holds(Fact::Stopped) => Err(Errno::AGAIN),
+            both => Ok(both),
+        }
     }
 
     pub(super) fn pipe(&mut self, words: &mut Words) -> Result<()> {
@@ -80,20 +79,26 @@ impl Call<'_> {
     }
 
     pub(super) fn fork(&mut self, [id, ..]: &mut Words) -> Result<()> {
-        let (commands, view) = self.commands()?;
+        let (_, view) = self.commands()?;
         let family = &mut self.guest.family;
-        if family.children.len() >= CHILDREN_MAX || family.ancestors.len() >= ANCESTORS_MAX {
+        if family.depth >= ANCESTORS_MAX {
             return Err(Errno::AGAIN);
         }
-        let parent = own_id();
-        commands.prepare_fork(&view)?;
-        *id = self.guest.signals.fork()?.into();
+        view.share_temporary();
+        view.unit.share()?;
+        let reserved = view.unit.reserve(self.guest.limiter.limit).map_err(|limit| {
+            view.reach(limit);
+            Errno::AGAIN
+        })?;
+        let forked = self.guest.signals.fork(|| reserved.enter());
+        reserved.settle(forked);
+        *id = forked?.into();
         if *id != 0 {
             family.children.insert(*id as i32);
             return Ok(());
         }
         family.children.clear();
-        family.ancestors.push(parent);
+        family.depth += 1;
         view.forget_refusals();
         crate::screen::forget_changes();
         // The program has copies. The originals would keep the caller's pipes from closing.
@@ -149,55 +154,69 @@ impl Call<'_> {
     }
 
     pub(super) fn wait(&mut self, [id, options, ..]: &mut Words) -> Result<()> {
-        let own = &mut self.guest.family.children;
-        while (*id <= 0 && !own.is_empty()) || own.contains(&(*id as i32)) {
-            match children::reap(*id as i32, *options & STOPPED != 0)? {
-                Some((child, status)) if own.contains(&child) => {
-                    if status & STOPPED_STATUS != STOPPED_STATUS {
-                        own.remove(&child);
-                    }
-                    (*id, *options) = (child.into(), status.into());
-                    return Ok(());
-                }
-                // Assize's optimizer is a child too.
-                Some(_) => {}
-                None if *options & NO_HANG != 0 => {
+        let unit = &self.guest.view.as_ref().ok_or(Errno::CHILD)?.unit;
+        let (own, signals) = (&mut self.guest.family.children, &self.guest.signals);
+        let wanted = *id as i32;
+        loop {
+            // A handler that waits for all children would miss one that this call has taken.
+            if signals.heed_stop() {
+                return Err(Errno::INTR);
+            }
+            let candidates = Vec::from_iter(own.iter().copied().filter(|child| match wanted {
+                -1 => true,
+                ..=0 => unit.is_in_group(*child, wanted.wrapping_neg()),
+                _ => *child == wanted,
+            }));
+            if candidates.is_empty() {
+                return Err(Errno::CHILD);
+            }
+            let Some((child, status)) = reap_any(&candidates, *options & STOPPED != 0)? else {
+                if *options & NO_HANG != 0 {
                     *id = 0;
                     return Ok(());
                 }
-                None => self.guest.signals.wait_for_any()?,
+                signals.wait_for_any()?;
+                continue;
+            };
+            if status & STOPPED_STATUS != STOPPED_STATUS {
+                own.remove(&child);
+                unit.forget(child);
+                if signals.is_ignored(SIGCHLD) {
+                    continue;
+                }
             }
+            (*id, *options) = (child.into(), status.into());
+            return Ok(());
         }
-        Err(Errno::CHILD)
     }
 
-    /// Reaches the parent within this run, the children, and the groups that they lead.
     pub(super) fn send_signal(&mut self, &mut [target, signal, ..]: &mut Words) -> Result<()> {
-        let target = target as i32;
-        let signal = signal as i32;
-        let family = &self.guest.family;
+        let [target, signal] = [target, signal].map(|word| word as i32);
         // An editor suspends the whole job, as the key for that would.
         if target == 0 && signals::STOPPING.contains(&signal) && crate::screen::is_changed() {
             return children::kill(0, signal);
         }
-        let is_parent =
-            family.ancestors.last() == Some(&target) && children::relatives()[0] == target;
-        if is_parent || family.children.contains(&target.wrapping_abs()) {
-            return children::kill(target, signal);
+        match &self.guest.view {
+            Some(view) => view.unit.signal(target, signal),
+            None => Unit::default().signal(target, signal),
         }
-        // Programs test whether the owner of a lock file is alive.
-        children::kill(target, 0).and(Err(Errno::PERM))
     }
 
-    pub(super) fn start_group(&mut self, &mut [process, is_session, ..]: &mut Words) -> Result<()> {
-        let family = &self.guest.family;
-        match process as i32 {
-            child if family.children.contains(&child) => children::start_group(child),
-            // The first process must stay within the reach of Ctrl-C.
-            0 if family.ancestors.is_empty() => Err(Errno::PERM),
-            0 if is_session != 0 => children::start_session(),
-            0 => children::start_group(0),
-            _ => Err(Errno::SRCH),
-        }
+    /// A session is only a group, because no process of a run may leave the terminal's control.
+    pub(super) fn start_group(&mut self, &mut [process, _, group, ..]: &mut Words) -> Result<()> {
+        let process = match process as i32 {
+            0 => own_id(),
+            child if self.guest.family.children.contains(&child) => child,
+            _ => return Err(Errno::SRCH),
+        };
+        let unit = &self.guest.view.as_ref().ok_or(Errno::PERM)?.unit;
+        unit.join(process, if group == 0 { process } else { group as i32 })
     }
+}
+
+/// Returns one of some children that has ended or, if wanted, stopped. Assize's optimizer is a child
+/// too, and must stay out of this.
+fn reap_any(candidates: &[i32], includes_stopped: bool) -> Result<Option<(i32, i32)>> {
+    let mut results = candidates.iter().map(|child| children::reap(*child, includes_stopped));
+    results.find_map(Result::transpose).transpose()
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use platform::posix::{
-    fs::{FileType, fstat},
+    fs::{FileType, Stat, fstat},
     io::{Errno, OwnedFd, Result, fcntl_dupfd_cloexec},
 };
 
@@ -82,6 +82,12 @@ impl Descriptor {
         Ok(Self::new(fcntl_dupfd_cloexec(&self.fd, 3)?, self.role.clone(), self.rights))
     }
 
+    pub(super) fn attributes(&self) -> Result<Stat> {
+        let stat = fstat(&self.fd)?;
+        self.file_type.get_or_init(|| FileType::from_raw_mode(stat.st_mode));
+        Ok(stat)
+    }
+
     pub(super) fn file_type(&self) -> FileType {
         *self.file_type.get_or_init(|| {
             fstat(&self.fd).map_or(FileType::Unknown, |stat| FileType::from_raw_mode(stat.st_mode))
@@ -90,6 +96,12 @@ impl Descriptor {
 
     pub(super) fn is_terminal(&self) -> bool {
         *self.is_terminal.get_or_init(|| platform::posix::io::is_terminal(&self.fd))
+    }
+
+    /// Returns `true` if the program may use this descriptor in the direction of a standard stream.
+    pub(crate) fn serves_as(&self, number: u32) -> bool {
+        let has_right = if number == 0 { self.rights.reads } else { self.rights.writes };
+        has_right && self.file_type() != FileType::Directory
     }
 
     pub(super) fn is_socket(&self) -> bool {

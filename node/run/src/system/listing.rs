@@ -25,6 +25,10 @@ impl Call<'_> {
                 view.note_listing(path);
                 None
             }
+            // A child can start in a directory that it may only pass through.
+            (Role::Root, Some(view)) if !view.shows(view.current()) => {
+                return Err(view.refuse_listing(view.current()));
+            }
             (Role::File { .. } | Role::Root, _) => None,
             (Role::Passage(path), Some(view)) if view.lists_settings(path) => Some((path, view)),
             (Role::Passage(path), Some(view)) => return Err(view.refuse_listing(path)),

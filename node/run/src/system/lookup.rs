@@ -6,12 +6,13 @@ use std::{
 };
 
 use platform::posix::{
-    fs::Mode,
+    fs::{Mode, Stat},
     io::{Errno, OwnedFd, Result},
 };
 
 use super::{Call, Guest, descriptors::Role};
 use crate::{
+    pins,
     resolve::{self, last_name, open_parent},
     view::{Stream, Target, Use},
 };
@@ -85,7 +86,10 @@ impl Guest {
             (Role::File { path: top, writable }, None) => {
                 let follows = purpose.follows(text, *follows)?;
                 let path = resolve::beneath(top, text, follows)?;
-                if (purpose.changes() && !writable) || (purpose == Use::Move && path == *top) {
+                let moves = || path == *top || pins::below(&path).is_some();
+                if (purpose.changes() && (!writable || pins::is_pin(&path)))
+                    || (purpose == Use::Move && moves())
+                {
                     return Err(Errno::PERM);
                 }
                 Target::File { path, writable: *writable }.spelled(text)
@@ -103,12 +107,14 @@ impl Guest {
     }
 
     /// Calls `action` with a path's target. Most paths have no symlinks, so the first attempt does
-    /// not look for any. `action` must fail with [`Errno::LOOP`] if it meets one.
+    /// not look for any. `action` must fail with [`Errno::LOOP`] if it meets one. `attributes` returns
+    /// those of the file that the action has found, which show whether it is a protected one.
     pub(super) fn with_target<T>(
         &mut self,
         name: &Name,
         purpose: Use,
         action: impl Fn(&mut Self, Target) -> Result<T>,
+        attributes: impl Fn(&T) -> Result<Stat>,
     ) -> Result<T> {
         let action = |guest: &mut Self, target: Target| {
             if let (Some(view), Target::File { path, .. }) = (&guest.view, &target) {
@@ -124,11 +130,15 @@ impl Guest {
                 .map(|path| Target::File { path, writable: *writable }),
             _ => None,
         };
-        match guess.map(|target| action(self, target)) {
-            None | Some(Err(Errno::LOOP | Errno::NOTDIR)) => {
-                self.find(name, purpose).and_then(|target| action(self, target))
-            }
-            Some(result) => result,
+        let result = guess.map(|target| action(self, target));
+        let is_ordinary = |found: &T| {
+            let view = self.view.as_ref();
+            view.is_none_or(|view| attributes(found).is_ok_and(|stat| !view.may_be_guarded(&stat)))
+        };
+        match result {
+            Some(Ok(found)) if is_ordinary(&found) => Ok(found),
+            Some(Err(error)) if ![Errno::LOOP, Errno::NOTDIR].contains(&error) => Err(error),
+            _ => self.find(name, purpose).and_then(|target| action(self, target)),
         }
     }
 

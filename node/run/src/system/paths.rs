@@ -60,9 +60,8 @@ impl Call<'_> {
         }
         let changes = rights.writes || flags.intersects(OFlags::CREATE | OFlags::TRUNC);
         let purpose = if changes { Use::Write } else { Use::Read };
-        let opened = self
-            .guest
-            .with_target(&name, purpose, |guest, target| guest.open(target, flags, rights))?;
+        let open = |guest: &mut Guest, target| guest.open(target, flags, rights);
+        let opened = self.guest.with_target(&name, purpose, open, Descriptor::attributes)?;
         self.memory.put_u32(to, self.guest.descriptors.add(opened)?)
     }
 
@@ -133,11 +132,15 @@ impl Call<'_> {
         room: u32,
         to: u32,
     ) -> Result<()> {
-        let target =
-            self.guest.with_target(&self.name(fd, path, len)?, Use::Inspect, |_, target| {
-                let entry = Entry::open(target, Errno::INVAL)?;
-                fs::readlinkat(&entry.directory, entry.name(), [])
-            })?;
+        let read = |_: &mut Guest, target| {
+            let entry = Entry::open(target, Errno::INVAL)?;
+            Ok((fs::readlinkat(&entry.directory, entry.name(), [])?, entry))
+        };
+        let attributes = |(_, entry): &(_, Entry)| {
+            fs::statat(&entry.directory, entry.name(), AtFlags::SYMLINK_NOFOLLOW)
+        };
+        let name = self.name(fd, path, len)?;
+        let (target, _) = self.guest.with_target(&name, Use::Inspect, read, attributes)?;
         let part = &target.as_bytes()[..target.count_bytes().min(room as usize)];
         self.memory.put(buffer, part)?;
         self.memory.put_u32(to, part.len() as u32)

@@ -1,11 +1,14 @@
 //! The requests for what WASI lacks. `packages/system/README.md` defines them.
 
-use std::path::Path;
+use std::{path::Path, thread::available_parallelism};
 
-use platform::posix::{
-    fs::{self, Access, FileType, Mode},
-    io::{Errno, Result},
-    mapping, process,
+use platform::{
+    internal::children,
+    posix::{
+        fs::{self, Access, FileType, Mode},
+        io::{Errno, Result},
+        mapping, process,
+    },
 };
 
 use super::{Call, descriptors::Role, lookup::Name};
@@ -56,6 +59,9 @@ impl Call<'_> {
             Self::get_terminal,
             Self::set_terminal,
             Self::window,
+            Self::look_up,
+            Self::signal_mask,
+            Self::describe,
         ];
         let mut words = self.memory.words(at)?.map(u64::cast_signed);
         handlers.get(number as usize).ok_or(Errno::NOTSUP)?(self, &mut words)?;
@@ -72,21 +78,6 @@ impl Call<'_> {
         Ok(())
     }
 
-    fn miss_variable(&mut self, &mut [at, len, ..]: &mut Words) -> Result<()> {
-        let name = self.memory.path(at as u32, len as u32)?;
-        if let Some(view) = &self.guest.view {
-            view.refuse_variables(view.script.asked(&name.to_string_lossy()));
-        }
-        Ok(())
-    }
-
-    fn miss_command(&mut self, _: &mut Words) -> Result<()> {
-        if let Some(view) = &self.guest.view {
-            view.refuse_command();
-        }
-        Ok(())
-    }
-
     fn directory_path(&mut self, &mut [fd, buffer, size, ..]: &mut Words) -> Result<()> {
         match (self.guest.descriptors.get(fd as u32)?.role.clone(), &self.guest.view) {
             (Role::File { path, .. } | Role::Passage(path), Some(view))
@@ -99,8 +90,15 @@ impl Call<'_> {
     }
 
     fn put_path(&mut self, path: &Path, buffer: i64, size: i64) -> Result<()> {
-        let text =
-            [platform::paths::to_program(path).as_os_str().as_encoded_bytes(), b"\0"].concat();
+        self.put_text(
+            platform::paths::to_program(path).as_os_str().as_encoded_bytes(),
+            buffer,
+            size,
+        )
+    }
+
+    fn put_text(&mut self, text: &[u8], buffer: i64, size: i64) -> Result<()> {
+        let text = [text, b"\0"].concat();
         if text.len() as i64 > size {
             Err(Errno::NAMETOOLONG)
         } else {
@@ -192,8 +190,17 @@ impl Call<'_> {
         let [user, effective_user, group, effective_group] = process::identity();
         *words = [user, effective_user, group, effective_group, std::process::id(), 0, 0, 0]
             .map(i64::from);
-        words[5..7].copy_from_slice(&platform::internal::children::relatives().map(i64::from));
+        let [parent, group] = children::relatives();
+        let own_group = self.guest.view.as_ref().and_then(|view| view.unit.group());
+        words[5..7].copy_from_slice(&[parent, own_group.unwrap_or(group)].map(i64::from));
         Ok(())
+    }
+
+    fn describe(&mut self, &mut [subject, buffer, size, ..]: &mut Words) -> Result<()> {
+        let processors = || Some(available_parallelism().ok()?.to_string().into_bytes());
+        let facts = [children::user_name, children::group_name, children::host_name, processors];
+        let fact = facts.get(subject as usize).filter(|_| self.guest.view.is_some());
+        self.put_text(&fact.and_then(|fact| fact()).ok_or(Errno::NOTSUP)?, buffer, size)
     }
 
     fn duplicate(&mut self, [fd, to, is_exact, ..]: &mut Words) -> Result<()> {
@@ -247,6 +254,11 @@ impl Call<'_> {
     fn disposition(&mut self, [signal, new, ..]: &mut Words) -> Result<()> {
         let old = self.guest.signals.dispose(*signal as usize, u8::try_from(*new).ok());
         *signal = old.ok_or(Errno::INVAL)?.into();
+        Ok(())
+    }
+
+    fn signal_mask(&mut self, [mask, ..]: &mut Words) -> Result<()> {
+        *mask = self.guest.signals.hold(u32::try_from(*mask).ok()).into();
         Ok(())
     }
 

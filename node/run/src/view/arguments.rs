@@ -26,9 +26,7 @@ pub(crate) fn paths_in(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path
         },
         whole => whole,
     });
-    words
-        .filter(|word| word.iter().any(|byte| *byte != b'.' && !is_separator(byte)))
-        .filter_map(paths::from_argument)
+    words.filter(|word| has_name(word)).filter_map(paths::from_argument)
 }
 
 /// Returns the operands of arguments such as `.backup ../copy.db`, which database shells take.
@@ -42,6 +40,40 @@ fn paths_in_commands(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path> 
     });
     let words = operands.flat_map(str::split_whitespace).map(|word| word.trim_matches(['"', '\'']));
     words.filter_map(|word| paths::from_argument(word.as_bytes())).filter(|path| !path.is_dir())
+}
+
+/// Returns the paths in arguments such as `PREFIX=DIR`, `name=@FILE;type=…`, `-d@FILE` and `@FILE`.
+fn paths_in_values(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path> {
+    let is_name = |name: &[u8]| {
+        name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"_-.:[]".contains(byte))
+    };
+    let value = move |argument: &'_ [u8]| -> Option<std::ops::Range<usize>> {
+        let mut start = 0;
+        // An option such as `--form=name=@FILE` has two names.
+        while let Some(len) = argument[start..].iter().position(|byte| b"=@".contains(byte))
+            && is_name(&argument[start..start + len])
+        {
+            start += len + 1;
+            if argument[start - 1] == b'@' {
+                let len = argument[start..].iter().position(|byte| *byte == b';');
+                return Some(start..len.map_or(argument.len(), |len| start + len));
+            }
+        }
+        (start > 0).then_some(start..argument.len())
+    };
+    // A program could create a file with such a name, and wait for a glob to match it.
+    let typed =
+        args.iter().skip(1).map(AsRef::as_ref).filter(|arg| fs::symlink_metadata(arg).is_err());
+    let words = typed.map(OsStr::as_encoded_bytes).filter_map(move |arg| arg.get(value(arg)?));
+    // A value without a separator is in the current directory, or is no path.
+    words
+        .filter(|word| word.iter().any(is_separator) && has_name(word))
+        .filter_map(paths::from_argument)
+}
+
+/// Returns `false` for a word of only dots and separators.
+fn has_name(word: &[u8]) -> bool {
+    word.iter().any(|byte| *byte != b'.' && !is_separator(byte))
 }
 
 fn is_separator(byte: &u8) -> bool {
@@ -95,7 +127,12 @@ impl View {
         });
         let words = paths_in_commands(args)
             .filter(|path| leads_to(path, &|end| !end.ancestors().any(|at| self.is_dotfile(at))));
-        for argument in Vec::from_iter(paths_in(args).chain(parents).chain(words)) {
+        // A variable such as `DIR=/home` is often text, and must not expose all projects.
+        let values = paths_in_values(args).filter(|path| {
+            paths_in(args).all(|named| named != *path)
+                && leads_to(path, &|end| self.may_be_project(end))
+        });
+        for argument in Vec::from_iter(paths_in(args).chain(values).chain(parents).chain(words)) {
             self.spellings.add_argument(argument, &self.current);
             let path = self.current.join(argument);
             // A bare word such as `.profile` or `..` may be a filter expression, so it grants little.

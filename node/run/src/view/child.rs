@@ -55,7 +55,10 @@ impl View {
             output_records: self.output_records.clone(),
             link_records: self.link_records.clone(),
             temporary: self.temporary.clone(),
-            claims: self.claims.clone(),
+            unsettled: Default::default(),
+            linked_pins: Default::default(),
+            unit: self.unit.clone(),
+            audience: self.audience.clone(),
             refusals: self.refusals.clone(),
         })
     }
@@ -65,6 +68,13 @@ impl View {
         resolve(path, true, |_| true).is_ok_and(|real| {
             real.exists() && !self.is_hidden(&real) && self.access(&real).is_some()
         })
+    }
+
+    /// Notes whether a module reports its lookups. A make or a shell of an earlier release does not.
+    pub(crate) fn begin_module(&self, args: &[OsString], reports_lookups: bool) {
+        if self.script.begin(reports_lookups) {
+            self.check_script(args);
+        }
     }
 
     /// Notes the withheld variables that the script and the code in the arguments read.

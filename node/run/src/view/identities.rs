@@ -8,7 +8,7 @@ use std::{
     sync::{Mutex, OnceLock},
 };
 
-use platform::posix::fs::lstat;
+use platform::posix::fs::{Stat, lstat};
 
 use super::{View, has_dot, locked};
 
@@ -61,6 +61,13 @@ impl View {
         }
         seen.insert(path.into(), found.clone());
         found
+    }
+
+    /// Returns `true` if the file with these attributes may have another name that the guards know.
+    pub(crate) fn may_be_guarded(&self, stat: &Stat) -> bool {
+        let file = Identity { device: stat.st_dev as _, inode: stat.st_ino };
+        file.inode == 1
+            || self.identities.guarded.get_or_init(|| self.guarded()).contains_key(&file)
     }
 
     /// Returns `true` if a test holds for either name of a path.

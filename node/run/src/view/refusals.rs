@@ -10,14 +10,16 @@ use std::{
 
 use platform::{paths::OWN_PROCESS, posix::io::Errno};
 
-use super::{Level, Use, View, locked};
-use crate::{resolve::resolve, script::Variables};
+use super::{Level, Use, View, locked, notices::Notice};
+use crate::{
+    pins,
+    resolve::resolve,
+    script::Variables,
+    unit::{Fact, Limit},
+};
 
 /// The exit code that replaces 0 after a loss. It is `EX_IOERR` of sysexits.h.
-const INCOMPLETE: i32 = 74;
-
-/// The exit codes of a child that could not start its command.
-const NOT_STARTED: [u8; 3] = [126, 127, 255];
+pub(crate) const INCOMPLETE: i32 = 74;
 
 /// Maximum number of refused files that are remembered.
 const REFUSALS_MAX: usize = 3;
@@ -76,12 +78,14 @@ pub(super) struct Refusals {
     /// The last refusal that the user could avoid with a grant.
     last: Option<Refusal>,
     missed: Missed,
-    /// The last native command that the program has searched for.
-    sought: Option<String>,
+    /// The notice of the last withheld command that the program has searched for.
+    sought: Option<Notice>,
     /// The paths that the run has created, if it may change no other files.
     own_files: Option<BTreeSet<PathBuf>>,
     /// The directories with guarded entries that the program has listed.
     listed: BTreeSet<PathBuf>,
+    /// `true` if the program has listed any directory.
+    has_listed: bool,
 }
 
 impl View {
@@ -102,55 +106,92 @@ impl View {
     }
 
     pub fn missed(&self) -> Missed {
-        locked(&self.refusals).missed.clone()
+        Missed { data: self.unit.holds(Fact::Loss), ..locked(&self.refusals).missed.clone() }
     }
 
-    /// Returns the exit code of the run, given that of the program.
+    /// Returns the exit code of this process, given that of its program. The first process answers for
+    /// the losses of all.
     pub(crate) fn exit_code(&self, own: i32) -> i32 {
-        if own == 0 && self.missed().data { INCOMPLETE } else { own }
+        let has_loss = locked(&self.refusals).missed.data
+            || (self.unit.is_first() && self.unit.holds(Fact::Loss));
+        if own == 0 && has_loss { INCOMPLETE } else { own }
     }
 
-    pub(crate) fn refuse_command(&self) {
-        locked(&self.refusals).missed.command = true;
-        self.lose_data();
-    }
-
-    pub(crate) fn lose_data(&self) {
+    /// Reports an event after which the result may be incomplete.
+    pub(crate) fn lose(&self, notice: Notice) {
         locked(&self.refusals).missed.data = true;
+        self.unit.establish(Fact::Loss);
+        self.tell(notice);
     }
 
-    /// Returns `true` after a loss, which only the first process reports.
-    pub(crate) fn take_loss(&self) -> bool {
-        std::mem::take(&mut locked(&self.refusals).missed.data)
+    /// Ends the run, because its script would take something that is withheld for absent.
+    fn stop(&self, notice: Notice) {
+        self.lose(notice);
+        self.tell(Notice::Stopped);
+        self.unit.stop();
     }
 
-    /// Notes that the program has tried to start a native program, and returns the error for that.
-    pub(crate) fn refuse_native(&self, path: &Path) -> Errno {
-        let missed = &mut locked(&self.refusals).missed;
-        missed.command = true;
-        missed.native = path.file_name().map(|name| name.to_string_lossy().into());
-        Errno::ACCESS
+    pub(crate) fn reach(&self, limit: Limit) {
+        self.lose(Notice::Limit(limit));
     }
 
-    pub(crate) fn seek_command(&self, name: &str) {
-        locked(&self.refusals).sought = Some(name.into());
-    }
-
-    /// A search for a command counts if the program then fails. Few programs check their children.
-    pub(crate) fn settle_commands(&self, code: i32, is_child: bool) {
-        let refusals = &mut *locked(&self.refusals);
-        if code != 0 && refusals.missed.native.is_none() {
-            refusals.missed.native.clone_from(&refusals.sought);
+    /// Stops the run if a script needs a withheld variable. `None` stands for the list of all.
+    pub(crate) fn need_variable(&self, name: Option<&str>) {
+        if self.script.lacks(name) {
+            locked(&self.refusals).missed.variables.extend(name.map(Into::into));
+            self.stop(name.map_or(Notice::AllVariables, |name| Notice::Variable(name.into())));
         }
-        refusals.missed.command |= refusals.missed.native.is_some();
-        refusals.missed.data |=
-            is_child && refusals.missed.command && NOT_STARTED.contains(&(code as u8));
+    }
+
+    pub(crate) fn need_feature(&self, name: &str) {
+        self.stop(Notice::Feature(name.into()));
+    }
+
+    /// Notes that `system`, `popen` or `fork` has failed.
+    pub(crate) fn refuse_any_command(&self) {
+        let is_explained = std::mem::replace(&mut locked(&self.refusals).missed.command, true);
+        if !is_explained && !self.unit.holds(Fact::Stopped) {
+            self.lose(Notice::NoCommand);
+        }
+    }
+
+    /// Notes that the program has tried to start a withheld command.
+    pub(crate) fn refuse_command(&self, notice: Notice) {
+        {
+            let missed = &mut locked(&self.refusals).missed;
+            missed.command = true;
+            if let Notice::Native(name) = &notice {
+                missed.native = Some(name.clone());
+            }
+        }
+        if self.script.reports_lookups() { self.stop(notice) } else { self.lose(notice) }
+    }
+
+    /// Notes that the program has searched for a withheld command. Libraries do so by habit.
+    pub(crate) fn seek_command(&self, notice: Notice) {
+        if self.script.reports_lookups() {
+            self.refuse_command(notice);
+        } else {
+            locked(&self.refusals).sought = Some(notice);
+        }
+    }
+
+    /// Reports the last search for a command or an optional file, after the program has failed.
+    pub(crate) fn explain_failure(&self) {
+        let sought = locked(&self.refusals).sought.clone();
+        let files = self.refusals(true).into_iter().map(Notice::File);
+        files.chain(sought).for_each(|notice| self.tell(notice));
     }
 
     /// Leaves the refusals so far to the parent of this process.
     pub(crate) fn forget_refusals(&self) {
+        self.forget_notices();
         let mut refusals = locked(&self.refusals);
-        *refusals = Refusals { own_files: refusals.own_files.take(), ..Refusals::default() };
+        *refusals = Refusals {
+            own_files: refusals.own_files.take(),
+            has_listed: refusals.has_listed,
+            ..Refusals::default()
+        };
     }
 
     /// Notes the withheld variables that some code reads, and protects existing files from that code.
@@ -158,12 +199,29 @@ impl View {
     /// Reading a variable cannot fail, so a withheld one looks unset. A script could then destroy what
     /// a variable such as `DRY_RUN` was meant to keep.
     pub(crate) fn refuse_variables(&self, asked: Variables) {
+        asked.named.iter().for_each(|name| self.tell(Notice::Variable(name.clone())));
+        if asked.unknown {
+            self.tell(Notice::AllVariables);
+        }
         let mut refusals = locked(&self.refusals);
         if asked.steer_script {
             refusals.own_files.get_or_insert_default();
+            refusals.missed.data = true;
+            self.unit.establish(Fact::Loss);
         }
         refusals.missed.variables.extend(asked.named);
         refusals.missed.unknown_variables |= asked.unknown;
+    }
+
+    /// Fails for the files that say which programs a project uses, whatever is granted.
+    pub(super) fn check_pins(&self, path: &Path, purpose: Use) -> Result<(), Errno> {
+        let moves = purpose == Use::Move;
+        let linked = self.linked_pins.get_or_init(|| pins::Linked::above(&self.current));
+        let is_pin = pins::is_pin(path) || linked.covers(path, moves);
+        let found = is_pin.then(|| path.into()).or_else(|| moves.then(|| pins::below(path))?);
+        let Some(pin) = found else { return Ok(()) };
+        self.lose(Notice::Pins(pin));
+        Err(Errno::PERM)
     }
 
     /// Fails for a file that is older than the run, if the script lacks a variable.
@@ -177,7 +235,8 @@ impl View {
             Ok(_) if is_cache(path) => return Err(Errno::ACCESS),
             Ok(_) => {
                 refusals.missed.protected = Some(path.into());
-                refusals.missed.data = true;
+                drop(refusals);
+                self.lose(Notice::Protected(path.into()));
                 return Err(Errno::ACCESS);
             }
         }
@@ -210,6 +269,7 @@ impl View {
     }
 
     pub(crate) fn note_listing(&self, directory: &Path) {
+        locked(&self.refusals).has_listed = true;
         if self.is_fixed(directory) {
             locked(&self.refusals).listed.insert(directory.into());
         }
@@ -238,8 +298,13 @@ impl View {
         // Archivers skip an entry of a directory if they cannot read its attributes.
         let is_entry =
             path.parent().is_some_and(|parent| locked(&self.refusals).listed.contains(parent));
+        // They also skip a symlink that leads out of a granted directory.
+        let has_listed = locked(&self.refusals).has_listed;
+        let is_behind_link = has_listed && passed.ancestors().any(|at| self.is_granted_link(at));
         Some(match purpose {
-            _ if is_entry || (is_typed && purpose != Use::Inspect) => Weight::Loss,
+            _ if is_entry || is_behind_link || (is_typed && purpose != Use::Inspect) => {
+                Weight::Loss
+            }
             _ if is_typed => Weight::Reported,
             _ if is_in(&UNREPORTED) => return None,
             _ if is_cache(path) => Weight::Routine,
@@ -259,10 +324,19 @@ impl View {
         })
     }
 
+    fn is_granted_link(&self, path: &Path) -> bool {
+        path.is_symlink()
+            && resolve(path, false, |_| true).is_ok_and(|link| self.access(&link).is_some())
+    }
+
     fn refuse(&self, path: PathBuf, writes: bool, weight: Weight) {
         let refusal = Refusal { can_be_granted: !self.is_hidden(&path), path, writes };
+        match weight {
+            Weight::Routine => {}
+            Weight::Reported => self.tell(Notice::File(refusal.clone())),
+            Weight::Loss => self.lose(Notice::LostFile(refusal.clone())),
+        }
         let mut refusals = locked(&self.refusals);
-        refusals.missed.data |= weight == Weight::Loss;
         if weight > Weight::Routine {
             let earlier =
                 refusals.files.extract_if(.., |(_, other)| other.path == refusal.path).last();

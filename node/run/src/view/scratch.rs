@@ -1,7 +1,6 @@
 //! The files that a program may create although nobody has named them.
 
 use std::{
-    collections::BTreeSet,
     env,
     ffi::OsString,
     fs,
@@ -29,14 +28,6 @@ pub(super) struct Temporary {
     owner: u32,
     is_created: OnceLock<bool>,
     is_kept: OnceLock<bool>,
-}
-
-/// The new files of this run, in directories whose other files are hidden.
-#[derive(Debug, Default)]
-pub(super) struct Claims {
-    pub(super) paths: BTreeSet<PathBuf>,
-    /// The claims that the current call may have left without a file.
-    unsettled: BTreeSet<PathBuf>,
 }
 
 /// The cache that remembers a command's new files, and the name of that command.
@@ -71,8 +62,8 @@ impl View {
     /// Ends a run in which the program has exited. Temporary files with data stay, because they may
     /// be meant for its caller.
     pub(crate) fn finish(&self) {
-        for path in &locked(&self.claims).paths {
-            if let Some((cache, key)) = self.output_record(path) {
+        for path in self.claimed() {
+            if let Some((cache, key)) = self.output_record(&path) {
                 cache.put(&key, &[]);
             }
         }
@@ -127,8 +118,15 @@ impl View {
         }
     }
 
+    /// Ends this process's part in the run, for whatever reason.
+    pub(crate) fn leave(&self) {
+        self.unit.leave();
+        self.clean_up();
+        self.conclude();
+    }
+
     /// Removes the directory for temporary files.
-    pub(crate) fn clean_up(&self) {
+    fn clean_up(&self) {
         if let Some(temporary) = &self.temporary
             // If the directory does not exist yet, this also keeps it from being created.
             && *temporary.is_created.get_or_init(|| false)
@@ -157,11 +155,22 @@ impl View {
 
     /// Notes that the current call creates or removes `path`.
     pub(super) fn claim(&self, path: &Path, is_new: bool) {
-        let mut claims = locked(&self.claims);
-        if is_new || claims.paths.contains(path) {
-            claims.paths.insert(path.into());
-            claims.unsettled.insert(path.into());
+        let text = path.as_os_str().as_encoded_bytes();
+        if is_new {
+            self.unit.claims.insert(text);
         }
+        if is_new || self.unit.claims.current().texts.contains(text) {
+            locked(&self.unsettled).insert(path.into());
+        }
+    }
+
+    fn claimed(&self) -> Vec<PathBuf> {
+        let claims = self.unit.claims.current();
+        claims
+            .texts
+            .iter()
+            .filter_map(|text| Some(platform::paths::from_bytes(text)?.into()))
+            .collect()
     }
 
     /// Grants a name directly in `/tmp`, unless a file has that name.
@@ -177,10 +186,10 @@ impl View {
 
     /// Gives up the names that have no file. Another process may use them later.
     pub(crate) fn settle_claims(&self) {
-        let mut claims = locked(&self.claims);
-        while let Some(path) = claims.unsettled.pop_first() {
+        let mut unsettled = locked(&self.unsettled);
+        while let Some(path) = unsettled.pop_first() {
             if path.symlink_metadata().is_err() {
-                claims.paths.remove(&path);
+                self.unit.claims.remove(path.as_os_str().as_encoded_bytes());
             }
         }
     }
@@ -194,7 +203,11 @@ impl View {
             || parent.ancestors().any(|at| self.is_dotfile(at))
             || self.is_hidden(&parent.join(platform::shell::executable_name("assize")));
         let mut name = OsString::from(DISGUISE);
-        name.extend([format!("{}-", std::process::id()).as_ref(), path.file_name()?, "~".as_ref()]);
+        name.extend([
+            format!("{}-", self.unit.first_id()).as_ref(),
+            path.file_name()?,
+            "~".as_ref(),
+        ]);
         let is_expected =
             self.stems.contains(&stem(path)) && !platform::paths::is_executable_by_name(path);
         (is_delicate && !is_expected).then(|| parent.join(name))
@@ -202,12 +215,7 @@ impl View {
 
     /// Returns the files that have stayed under another name than the program gave them.
     pub fn disguised(&self) -> Vec<PathBuf> {
-        locked(&self.claims)
-            .paths
-            .iter()
-            .filter(|path| is_disguise(path) && path.exists())
-            .cloned()
-            .collect()
+        self.claimed().into_iter().filter(|path| is_disguise(path) && path.exists()).collect()
     }
 
     /// The program could not reach the files in a disguised directory.

@@ -1,9 +1,14 @@
 //! The processes of a running program. Signals and statuses have the numbers of Linux.
 #![allow(unsafe_code)]
 
-use std::os::fd::OwnedFd;
+use std::{
+    ffi::{CStr, c_char},
+    os::fd::OwnedFd,
+    sync::atomic::AtomicI64,
+};
 
 use nix::{
+    libc,
     sys::{
         signal::{SigSet, SigmaskHow},
         wait::{WaitPidFlag, WaitStatus, waitpid},
@@ -11,7 +16,9 @@ use nix::{
     unistd::{self, ForkResult, Pid},
 };
 use rustix::{
+    fs::{OFlags, fcntl_setfl},
     io::{Errno, Result},
+    mm::{MapFlags, ProtFlags, mmap_anonymous},
     stdio,
 };
 
@@ -24,15 +31,18 @@ fn from_nix<T>(result: nix::Result<T>) -> Result<T> {
 /// Returns the child's id, or 0 in the child. Apart from the caller, this process must have only the
 /// thread for signals and threads that sleep without a lock. The child could otherwise hang.
 ///
-/// The child calls `prepare` before it receives any signal.
+/// The child calls `prepare` before it receives any signal. It is killed when the first process that
+/// has called this function ends.
 pub fn fork(prepare: impl FnOnce()) -> Result<i32> {
     signals::wait_for_thread();
+    signals::create_lifeline().or(Err(Errno::MFILE))?;
     let mask = from_nix(SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK))?;
     // SAFETY: The C library prepares its allocator for the child, and no other thread is at work.
     let id = from_nix(unsafe { unistd::fork() }).map(|side| match side {
         ForkResult::Parent { child } => child.as_raw(),
         ForkResult::Child => {
             prepare();
+            signals::release_lifeline();
             signals::start_thread().map_or_else(|_| exit(126), |()| 0)
         }
     });
@@ -42,7 +52,7 @@ pub fn fork(prepare: impl FnOnce()) -> Result<i32> {
 /// Ends a child without the handlers that belong to its parent.
 pub fn exit(code: u8) -> ! {
     // SAFETY: The call has no preconditions.
-    unsafe { nix::libc::_exit(code.into()) }
+    unsafe { libc::_exit(code.into()) }
 }
 
 /// Returns a child that has ended or, if wanted, stopped, with its status. Does not wait.
@@ -66,13 +76,60 @@ pub fn kill(target: i32, signal: i32) -> Result<()> {
     from_nix(nix::sys::signal::kill(Pid::from_raw(target), signal))
 }
 
-/// Makes a process the leader of a new group.
-pub fn start_group(process: i32) -> Result<()> {
-    from_nix(unistd::setpgid(Pid::from_raw(process), Pid::from_raw(0)))
+/// Returns `true` if a process exists in the group of this one.
+pub fn is_in_own_group(process: i32) -> bool {
+    // SAFETY: The call has no preconditions.
+    unsafe { libc::getpgid(process) == libc::getpgrp() }
 }
 
-pub fn start_session() -> Result<()> {
-    from_nix(unistd::setsid()).map(drop)
+/// Returns zeros that this process shares with its later children, and never frees.
+pub fn shared_words(count: usize) -> Result<&'static [AtomicI64]> {
+    let access = ProtFlags::READ | ProtFlags::WRITE;
+    // SAFETY: The new pages are aligned, stay mapped, and are only used through atomics.
+    unsafe {
+        let bytes = count * size_of::<AtomicI64>();
+        let start = mmap_anonymous(std::ptr::null_mut(), bytes, access, MapFlags::SHARED)?;
+        Ok(std::slice::from_raw_parts(start.cast(), count))
+    }
+}
+
+/// Returns an empty file without a name, to which each write appends.
+pub fn shared_file() -> Result<OwnedFd> {
+    let on_disk = || tempfile::tempfile().map(OwnedFd::from).or(Err(Errno::NOSPC));
+    #[cfg(target_os = "linux")]
+    let file =
+        rustix::fs::memfd_create("run", rustix::fs::MemfdFlags::CLOEXEC).or_else(|_| on_disk())?;
+    #[cfg(not(target_os = "linux"))]
+    let file = on_disk()?;
+    fcntl_setfl(&file, OFlags::APPEND).map(|()| file)
+}
+
+/// Copies a name from the C library.
+///
+/// # Safety
+/// The pointer must be null, or lead to a string.
+unsafe fn copy_name(name: *const c_char) -> Option<Vec<u8>> {
+    // SAFETY: The caller has promised a string.
+    (!name.is_null()).then(|| unsafe { CStr::from_ptr(name) }.to_bytes().into())
+}
+
+pub fn user_name() -> Option<Vec<u8>> {
+    // SAFETY: The result stays valid until the next such call, which only this thread makes.
+    unsafe { copy_name(libc::getpwuid(libc::geteuid()).as_ref()?.pw_name) }
+}
+
+pub fn group_name() -> Option<Vec<u8>> {
+    // SAFETY: As in `user_name`.
+    unsafe { copy_name(libc::getgrgid(libc::getegid()).as_ref()?.gr_name) }
+}
+
+pub fn host_name() -> Option<Vec<u8>> {
+    let mut name = [0; 256];
+    // SAFETY: The call leaves the last NUL alone.
+    unsafe {
+        (libc::gethostname(name.as_mut_ptr(), name.len() - 1) == 0)
+            .then(|| copy_name(name.as_ptr()))?
+    }
 }
 
 /// Returns the parent and the group of this process.

@@ -8,7 +8,7 @@ use std::{
     io::{self, Read as _},
     os::fd::{BorrowedFd, FromRawFd as _, IntoRawFd as _, OwnedFd},
     sync::{
-        PoisonError, RwLock,
+        OnceLock, PoisonError, RwLock,
         atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering::SeqCst},
     },
     thread,
@@ -19,7 +19,10 @@ use nix::{
     sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, raise, sigaction},
     unistd::alarm,
 };
-use rustix::fs::{OFlags, fcntl_setfl};
+use rustix::{
+    event::{PollFd, PollFlags, poll},
+    fs::{OFlags, fcntl_setfl},
+};
 
 /// The signals whose numbers in a program can differ from those on the host.
 const RENUMBERED: [(i32, Signal); 10] = [
@@ -44,6 +47,9 @@ static PENDING: AtomicU32 = AtomicU32::new(0);
 /// The descriptor that wakes the thread.
 static RINGER: AtomicI32 = AtomicI32::new(-1);
 static HAS_STARTED: AtomicBool = AtomicBool::new(false);
+/// A pipe that closes with the first process, even after `SIGKILL`. Only that process has the writer.
+static LIFELINE: OnceLock<io::PipeReader> = OnceLock::new();
+static LIFELINE_WRITER: AtomicI32 = AtomicI32::new(-1);
 
 /// Returns the host's signal for a number in a program.
 pub(super) fn on_host(signal: i32) -> nix::Result<Signal> {
@@ -109,9 +115,16 @@ pub(super) fn start_thread() -> io::Result<()> {
     }
     PENDING.store(0, SeqCst);
     HAS_STARTED.store(false, SeqCst);
+    let lifeline = LIFELINE.get();
     let deliver = move || {
         HAS_STARTED.store(true, SeqCst);
-        while bell.read_exact(&mut [0]).is_ok() {
+        loop {
+            if let Some(lifeline) = lifeline {
+                die_unless_rung(&bell, lifeline);
+            }
+            if bell.read_exact(&mut [0]).is_err() {
+                return;
+            }
             let pending = PENDING.swap(0, SeqCst);
             for signal in (1..32).filter(|signal| pending >> signal & 1 != 0) {
                 let listeners = LISTENERS.read().unwrap_or_else(PoisonError::into_inner);
@@ -120,6 +133,32 @@ pub(super) fn start_thread() -> io::Result<()> {
         }
     };
     thread::Builder::new().name("signals".into()).spawn(deliver).map(drop)
+}
+
+pub(super) fn create_lifeline() -> io::Result<()> {
+    if LIFELINE.get().is_none() {
+        let (reader, writer) = io::pipe()?;
+        LIFELINE_WRITER.store(writer.into_raw_fd(), SeqCst);
+        LIFELINE.get_or_init(|| reader);
+    }
+    Ok(())
+}
+
+/// Closes a child's copy of the lifeline's writer.
+pub(super) fn release_lifeline() {
+    if let inherited @ 0.. = LIFELINE_WRITER.swap(-1, SeqCst) {
+        // SAFETY: The variable has owned the descriptor.
+        drop(unsafe { OwnedFd::from_raw_fd(inherited) });
+    }
+}
+
+/// Waits for the bell. Kills this process if the lifeline closes instead.
+fn die_unless_rung(bell: &io::PipeReader, lifeline: &io::PipeReader) {
+    let mut polled = [bell, lifeline].map(|pipe| PollFd::new(pipe, PollFlags::IN));
+    while poll(&mut polled, None) == Err(rustix::io::Errno::INTR) {}
+    if !polled[1].revents().is_empty() {
+        let _ = raise(Signal::SIGKILL);
+    }
 }
 
 /// A starting thread holds locks of the standard library, which a `fork` must not copy.

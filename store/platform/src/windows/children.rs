@@ -18,12 +18,28 @@ pub fn kill(_: i32, _: i32) -> Result<()> {
     Err(Errno::SRCH)
 }
 
-pub fn start_group(_: i32) -> Result<()> {
+pub fn is_in_own_group(_: i32) -> bool {
+    false
+}
+
+pub fn shared_words(_: usize) -> Result<&'static [std::sync::atomic::AtomicI64]> {
     Err(Errno::NOSYS)
 }
 
-pub fn start_session() -> Result<()> {
+pub fn shared_file() -> Result<OwnedFd> {
     Err(Errno::NOSYS)
+}
+
+pub fn user_name() -> Option<Vec<u8>> {
+    std::env::var("USERNAME").ok().map(String::into_bytes)
+}
+
+pub fn group_name() -> Option<Vec<u8>> {
+    None
+}
+
+pub fn host_name() -> Option<Vec<u8>> {
+    std::env::var("COMPUTERNAME").ok().map(String::into_bytes)
 }
 
 pub fn relatives() -> [i32; 2] {
