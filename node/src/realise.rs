@@ -24,6 +24,7 @@ use std::{
 };
 
 use attest::{AttestError, Attested, Attester, Retractions, sharing};
+use bom::internal::graph::foreign_registry;
 use eval::Derivations;
 use exec::{BuildError, Builder, Limits};
 use fetch::FetchError;
@@ -335,7 +336,8 @@ impl Realiser {
                 let Some(task) = schedule.take() else { break };
                 let derivation = derivations[&task.derivation].clone();
                 downloads += usize::from(task.substitute.is_some());
-                running.spawn(self.execution(task, derivation));
+                let registry = foreign_registry(derivations, &task.derivation);
+                running.spawn(self.execution(task, derivation, registry));
             }
             self.observer.on_progress(&schedule.counts());
             let Some(ended) = running.join_next().await else { break };
@@ -468,13 +470,19 @@ impl Realiser {
 
     /// Executes a task, or downloads its outputs, and records the result. If different outputs are
     /// already on record, nothing is recorded, and the schedule reports the difference.
+    ///
+    /// `registry` is that of a crate whose name the default registry must not learn.
     fn execution(
         &self,
         task: Task,
         derivation: Derivation,
+        registry: Option<String>,
     ) -> impl Future<Output = (Task, Result<Outputs, RealiseError>)> + Send + 'static {
         let builder = self.builder.clone();
-        let options = self.options.clone();
+        let mut options = self.options.clone();
+        if registry.is_some() {
+            Arc::make_mut(&mut options).fetch.offline = true;
+        }
         let observer = self.observer.clone();
         let helpers = self.helpers.clone();
         let slots = self.slots.clone();
@@ -519,7 +527,8 @@ impl Realiser {
                     }
                 }
             } else {
-                placement.execute().await.inspect(|_| placement.show_notices())
+                let executed = placement.execute().await.inspect(|_| placement.show_notices());
+                executed.map_err(|error| with_registry(error, registry))
             };
             let mut result = executed.and_then(|placed| match placed {
                 Placed::Here(executed) => placement.record(executed, begun.elapsed()),
@@ -626,6 +635,20 @@ pub(crate) fn fetched(store: &Store, outputs: Outputs) -> Result<Executed, Reali
     let Some(output) = outputs.get(&Name::out()) else { return Err(RealiseError::NoFile) };
     let archive = store.open_nar(&output.nar).map_err(RealiseError::ReadBack)?;
     Ok(Executed { transcript: TranscriptHash::from_fetched_archive(archive.bytes()), outputs })
+}
+
+/// Names the registry of a crate that is missing on this machine.
+fn with_registry(error: RealiseError, registry: Option<String>) -> RealiseError {
+    match (error, registry) {
+        (RealiseError::Fetch(FetchError::Offline { name }), Some(registry)) => RealiseError::Io {
+            what: "find the crate in Cargo's cache",
+            source: std::io::Error::other(format!(
+                "`{name}` comes from the registry `{}`, which Assize does not ask; run `cargo fetch` in the project first",
+                protocol::plain::escape_line(&registry)
+            )),
+        },
+        (error, _) => error,
+    }
 }
 
 async fn fetch_file(

@@ -27,6 +27,17 @@ function(assize, packages)
       ],
     });
 
+  // The linked modules whose files are in `src`. The planner lists all modules in the text for `go version -m`, where
+  // only the fetched ones have a hash.
+  local copiedModules(link) = [
+    { purl: if origin[1] == '(devel)' then 'pkg:generic/' + required[0] else 'pkg:golang/%s@%s' % origin[:2] }
+    for entry in std.split(link.texts.importcfg, @'\ndep\t')[1:]
+    for lines in [[std.split(it, @'\t') for it in std.split(entry, @'\n')]]
+    for required in [lines[0]]
+    for origin in [if std.length(lines) > 1 && lines[1][0] == '=>' then lines[1][1:] else required]
+    if origin[2] == ''
+  ];
+
   local defaults = {
     directory: '.',
     package: '.',
@@ -130,7 +141,9 @@ function(assize, packages)
         for unit in units
       ];
       local imports = planned.link.imports;
-      recipe(args, planned.link, [built[i].out for i in imports]) + {
+      local main = imports[std.length(imports) - 1];
+      local declared = { billOfMaterials:: { components: copiedModules(planned.link) } };
+      recipe(args, planned.link, [if i == main then built[i].out + declared else built[i].out for i in imports]) + {
         steps+: [
           files(['mkdir', '/out/bin']),
           step(

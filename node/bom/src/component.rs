@@ -67,18 +67,10 @@ impl Component {
         let mut shown = location.to_string();
         let mut gaps = BTreeSet::new();
         let purl = match &location {
-            Location::Npm { name, version } => {
-                Purl::new("npm", name.as_str(), Some(version.as_str()))
-            }
-            Location::Pypi { name, version, .. } => {
-                Purl::new("pypi", name.as_str(), Some(version.as_str()))
-            }
-            Location::Crate { name, version } => {
-                Purl::new("cargo", name.as_str(), Some(version.as_str()))
-            }
-            Location::Go { name, version } => {
-                Purl::new("golang", name.as_str(), Some(version.as_str()))
-            }
+            Location::Npm { .. }
+            | Location::Pypi { .. }
+            | Location::Crate { .. }
+            | Location::Go { .. } => Purl::from_location(&location)?,
             Location::Debian { source, file } => {
                 if file.as_str().contains(".orig") {
                     gaps.insert(UNREVISED.into());

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     bill::{Checksum, Component, pruned},
-    document::{Document, ShippedFile, VERSION, address, supplier},
+    document::{Document, ShippedFile, VERSION, address, repository, supplier},
 };
 
 /// The bytes of a file's path that a relative URL must escape.
@@ -65,7 +65,9 @@ fn package_entry(document: &Document<'_>) -> Value {
 fn library_entry(document: &Document<'_>, component: &Component) -> Value {
     let Component { name, purl, patches, gaps, downloads, .. } = component;
     let patches = Vec::from_iter(patches.iter().map(|(name, fixes)| patch_entry(name, fixes)));
-    let downloads = downloads.iter().map(|(location, hash)| download_entry(location, hash));
+    let downloads =
+        downloads.iter().map(|(location, hash)| download_entry(component, location, hash));
+    let repository = repository(component).map(|url| json!({ "type": "vcs", "url": url }));
     let gaps = gaps.iter().map(|gap| json!({ "name": "assize:gap", "value": gap }));
     json!({
         "type": "library",
@@ -76,7 +78,7 @@ fn library_entry(document: &Document<'_>, component: &Component) -> Value {
         "purl": purl,
         "licenses": component.license().map(|license| json!([{ "expression": license }])),
         "pedigree": (!patches.is_empty()).then(|| json!({ "patches": patches })),
-        "externalReferences": Vec::from_iter(downloads),
+        "externalReferences": Vec::from_iter(downloads.chain(repository)),
         "properties": Vec::from_iter(gaps),
     })
 }
@@ -90,10 +92,10 @@ fn patch_entry(name: &str, fixes: &BTreeSet<String>) -> Value {
     }))
 }
 
-fn download_entry(location: &str, hash: &str) -> Value {
+fn download_entry(component: &Component, location: &str, hash: &str) -> Value {
     let hashes = Checksum::parse(hash)
         .map(|Checksum { bits, hex }| json!([{ "alg": format!("SHA-{bits}"), "content": hex }]));
-    let url = address(location).unwrap_or_else(|| format!("urn:assize:{location}"));
+    let url = address(component, location).unwrap_or_else(|| format!("urn:assize:{location}"));
     let comment = (url != location).then_some(location);
     pruned(json!({ "type": "distribution", "url": url, "comment": comment, "hashes": hashes }))
 }

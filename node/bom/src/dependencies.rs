@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 use crate::{
     bill::{Component, pruned},
     document::address,
-    graph::{Parts, runs},
+    graph::{Parts, foreign_crate, runs},
+    purl::Purl,
 };
 
 /// The derivations that an output was made with.
@@ -37,7 +38,7 @@ impl Graph<'_> {
         let mut found = Vec::new();
         for id in self.steps {
             match derivations[id].kind() {
-                Kind::Fetch(fetch) => found.push(download(fetch)),
+                Kind::Fetch(fetch) => found.push(download(fetch, foreign_crate(derivations, id))),
                 Kind::Build(build) => found.extend(self.inputs(id, build)),
             }
         }
@@ -83,12 +84,13 @@ impl Graph<'_> {
     }
 }
 
-fn download(fetch: &Fetch) -> Value {
-    let component = Component::from_fetch(fetch).unwrap_or_default();
+fn download(fetch: &Fetch, declared: Option<Purl>) -> Value {
+    let mut component = Component::from_fetch(fetch).unwrap_or_default();
+    component.purl = declared.map_or(component.purl, |purl| purl.to_string());
     pruned(json!({
         "name": fetch.name,
         "uri": component.purl,
-        "downloadLocation": component.downloads.keys().find_map(|location| address(location)),
+        "downloadLocation": component.downloads.keys().find_map(|location| address(&component, location)),
         "digest": { fetch.sri.algorithm().name(): HEXLOWER.encode(fetch.sri.digest()) },
         "annotations": { "kind": "download" },
     }))

@@ -3,12 +3,13 @@
 
 use data_encoding::HEXLOWER;
 use fetch::internal::public_url::public_url;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use protocol::{location::Location, sri::Sri};
 use serde::Serialize;
 
 use crate::{
     bill::{Bill, Component},
-    purl::Purl,
+    purl::{Origin, Purl},
 };
 
 /// The version of Assize, which has made the document.
@@ -16,6 +17,21 @@ pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Number of bytes of a download's hash that stand for a missing version.
 const SHORT_HASH_BYTES: usize = 8;
+
+/// The bytes that the path of a URL must escape.
+const ESCAPED_IN_URLS: &AsciiSet = &CONTROLS
+    .add(b' ')
+    .add(b'"')
+    .add(b'<')
+    .add(b'>')
+    .add(b'[')
+    .add(b']')
+    .add(b'\\')
+    .add(b'^')
+    .add(b'`')
+    .add(b'{')
+    .add(b'|')
+    .add(b'}');
 
 /// The content of a document, apart from its time.
 #[derive(Debug, Serialize)]
@@ -91,13 +107,17 @@ impl Document<'_> {
     }
 }
 
-/// Returns the distribution or the owner that the package URL names, or else the source of the
-/// download. Code from the project itself comes from its authors.
+/// Returns the distribution, the owner or the host that the package URL names, or else the source of
+/// the download. Code from the project itself comes from its authors.
 pub(crate) fn supplier(component: &Component) -> String {
     let named = Purl::parse(&component.purl).and_then(|purl| match purl.kind.as_str() {
         "deb" if purl.name.starts_with("debian/") => Some("Debian".into()),
         "github" => Some(purl.name.split_once('/')?.0.into()),
-        _ => None,
+        _ => {
+            let (Origin::Repository(url) | Origin::Registry(url)) = purl.origin()?;
+            let host = url.split('/').nth(2)?.rsplit('@').next()?;
+            (!host.is_empty()).then(|| host.into())
+        }
     });
     let distributor = |location: &String| {
         Some(match location.parse().ok()? {
@@ -115,11 +135,34 @@ pub(crate) fn supplier(component: &Component) -> String {
         .unwrap_or_else(|| format!("Authors of {}", component.name))
 }
 
-/// Returns the public address of a location in a bill.
-pub(crate) fn address(location: &str) -> Option<String> {
-    let url = public_url(&location.parse().ok()?)?;
-    // Brackets are valid only around the address of a host.
+/// Returns the public address of a component's download, or else the download's package URL.
+pub(crate) fn address(component: &Component, location: &str) -> Option<String> {
+    let location: Location = location.parse().ok()?;
+    let Some(mut package) = Purl::from_location(&location) else {
+        return public_url(&location).map(|url| escaped(&url));
+    };
+    match Purl::parse(&component.purl) {
+        Some(own)
+            if own.kind == package.kind && matches!(own.origin(), Some(Origin::Registry(_))) =>
+        {
+            package.qualifiers = own.qualifiers;
+            Some(package.to_string())
+        }
+        _ => Some(public_url(&location).unwrap_or_else(|| package.to_string())),
+    }
+}
+
+/// Returns the repository and the commit that a component comes from, as `git+URL@COMMIT`.
+pub(crate) fn repository(component: &Component) -> Option<String> {
+    match Purl::parse(&component.purl)?.origin()? {
+        Origin::Repository(url) => Some(escaped(url)),
+        Origin::Registry(_) => None,
+    }
+}
+
+/// Brackets are valid only around the address of a host.
+fn escaped(url: &str) -> String {
     let (origin, path) =
         url.split_at(url.match_indices('/').nth(2).map_or(url.len(), |(at, _)| at));
-    Some(origin.to_owned() + &path.replace('[', "%5B").replace(']', "%5D"))
+    origin.to_owned() + &utf8_percent_encode(path, ESCAPED_IN_URLS).to_string()
 }

@@ -4,14 +4,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eval::{Derivations, Root, internal::notes::Declared};
+use eval::{
+    Derivations, Root,
+    internal::notes::{Declared, Note},
+};
 use protocol::{
     derivation::{Build, Derivation, Input, Kind, Recipe},
-    id::DerivationId,
+    id::{DerivationId, NarHash},
     name::Name,
 };
 
-use crate::bill::{Bill, Component};
+use crate::{
+    bill::{Bill, Component},
+    purl::{Origin, Purl},
+};
 
 const PREBUILT: &str =
     "it has prebuilt parts, which cannot be patched, and whose libraries are not listed";
@@ -25,6 +31,14 @@ enum Follow {
     Tools,
     /// The materials that a complete note stands for.
     Downloads,
+}
+
+impl Follow {
+    fn wants(self, note: Option<&Note>, build: &Build, input: &Name, is_described: bool) -> bool {
+        let is_tool =
+            note.is_some_and(|note| note.tools.contains(input)) || only_runs(build, input);
+        if is_tool { self == Self::Tools } else { !is_described }
+    }
 }
 
 impl Bill {
@@ -107,10 +121,7 @@ fn reachable(
             && (follow != Follow::Downloads || id != start);
         for (name, input) in &build.inputs {
             let Input::Output { derivation, .. } = input else { continue };
-            let is_tool =
-                note.is_some_and(|note| note.tools.contains(name)) || only_runs(build, name);
-            let is_wanted = if is_tool { follow == Follow::Tools } else { !is_described };
-            if is_wanted && found.insert(*derivation) {
+            if follow.wants(note, build, name, is_described) && found.insert(*derivation) {
                 pending.push(*derivation);
             }
         }
@@ -126,15 +137,58 @@ fn components(
 ) -> BTreeMap<String, Component> {
     let ids = reachable(derivations, root, follow);
     let mut merged = BTreeMap::new();
-    for copy in ids.into_iter().flat_map(|id| own_components(derivations, id)) {
+    for copy in ids.iter().flat_map(|id| own_components(derivations, *id)) {
         let known = merged.entry(copy.purl.clone()).or_insert_with(|| copy.clone());
         // A fix counts only if every copy has it.
         known.patches.retain(|name, _| copy.patches.contains_key(name));
+        for (name, fixes) in &mut known.patches {
+            fixes.retain(|id| copy.patches[name].contains(id));
+        }
         known.licenses.extend(copy.licenses);
         known.gaps.extend(copy.gaps);
         known.downloads.extend(copy.downloads);
     }
+    let sources = BTreeSet::from_iter(ids.iter().flat_map(|id| sources(derivations, id, follow)));
+    let vendored = sources.into_iter().filter_map(|source| derivations.notes.vendored.get(source));
+    for declared in vendored.flatten() {
+        // An author who declares vendored code knows its patches.
+        let copy = Component::from_declaration(declared, &[]);
+        merged.entry(copy.purl.clone()).or_insert(copy);
+    }
     merged
+}
+
+/// Returns the followed inputs of a derivation that are sources.
+fn sources<'d>(
+    derivations: &'d Derivations,
+    id: &DerivationId,
+    follow: Follow,
+) -> Vec<&'d NarHash> {
+    let Some(Kind::Build(build)) = derivations.get(id).map(Derivation::kind) else {
+        return Vec::new();
+    };
+    let note = derivations.notes.get(id);
+    let is_described = note.is_some_and(|note| note.is_complete);
+    let source = |(name, input): (&Name, &'d Input)| match input {
+        Input::Nar(nar) if follow.wants(note, build, name, is_described) => Some(nar),
+        _ => None,
+    };
+    build.inputs.iter().filter_map(source).collect()
+}
+
+/// Returns the package URL that is declared for a fetch, if that is of a crate from another registry
+/// than Cargo's default one.
+pub(crate) fn foreign_crate(derivations: &Derivations, id: &DerivationId) -> Option<Purl> {
+    let Kind::Fetch(fetch) = derivations.get(id)?.kind() else { return None };
+    let declared = derivations.notes.get(id)?.components.iter();
+    let mut purls = declared.filter_map(|declared| Purl::parse(declared.purl.as_ref()?));
+    let purl = purls.find(|purl| matches!(purl.origin(), Some(Origin::Registry(_))))?;
+    fetch.locations.iter().all(|location| location.starts_with("crate:")).then_some(purl)
+}
+
+/// Returns the registry of a fetched crate, unless that is Cargo's default one.
+pub fn foreign_registry(derivations: &Derivations, id: &DerivationId) -> Option<String> {
+    foreign_crate(derivations, id)?.qualifiers.remove("repository_url")
 }
 
 /// Returns the components that one derivation downloads or declares.

@@ -16,6 +16,10 @@ pub mod document {
     pub use crate::document::*;
 }
 
+pub mod graph {
+    pub use crate::graph::foreign_registry;
+}
+
 pub mod osv {
     pub use crate::osv::*;
 }

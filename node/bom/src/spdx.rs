@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     bill::{Checksum, Component, pruned},
-    document::{Document, ShippedFile, VERSION, address, supplier},
+    document::{Document, ShippedFile, VERSION, address, repository, supplier},
     licenses,
 };
 
@@ -104,7 +104,8 @@ fn package(document: &Document<'_>, component: &Component, id: &str) -> Value {
     let checksums = only.and_then(|(_, hash)| Checksum::parse(hash)).map(|Checksum { bits, hex }| {
         json!([{ "algorithm": format!("SHA{bits}"), "checksumValue": hex }])
     });
-    let location = only.and_then(|(location, _)| address(location)).filter(|url| has_domain(url));
+    let location = only.and_then(|(location, _)| address(component, location));
+    let location = location.or_else(|| repository(component)).filter(|url| has_domain(url));
     json!({
         "SPDXID": id,
         "name": component.name,
@@ -124,9 +125,10 @@ fn package(document: &Document<'_>, component: &Component, id: &str) -> Value {
     })
 }
 
-/// Validators refuse a download location whose host is an address or a single word.
+/// Validators refuse a download location whose host is missing, an address or a single word.
 fn has_domain(url: &str) -> bool {
-    let host = url.split(['/', ':']).nth(3).unwrap_or_default();
+    let (_, rest) = url.split_once("://").unwrap_or_default();
+    let host = rest.split(['/', ':']).next().unwrap_or_default();
     host.rsplit_once('.').is_some_and(|(_, top)| top.starts_with(char::is_alphabetic))
 }
 
@@ -136,6 +138,7 @@ fn source_info(component: &Component) -> String {
     for (location, hash) in &component.downloads {
         lines.push(format!("from {location} ({hash})"));
     }
+    lines.extend(repository(component).map(|url| format!("from {url}")));
     for (name, fixes) in &component.patches {
         lines.push(if fixes.is_empty() {
             format!("with {name}")

@@ -519,6 +519,17 @@ local rust = {
     );
     { patches: [], files: [], script: true, flags: [], env: {}, libraries: [] } + override,
 
+  // A crate from elsewhere may be private, or may have the name of another one in the default registry.
+  local purlOf(package) =
+    local source = package.source;
+    local escaped(text) = std.foldl(function(text, it) std.strReplace(text, it, '%%%02X' % std.codepoint(it)), ['%', '&', '#'], text);
+    local address = std.split(std.split(source, '#')[0], '?')[0];
+    local origin =
+      if source == null || std.endsWith(source, '/rust-lang/crates.io-index') then ''
+      else if std.startsWith(source, 'git+') then '?vcs_url=' + escaped(std.join('@', [address] + std.split(source, '#')[1:]))
+      else '?repository_url=' + escaped(std.strReplace(address, 'registry+', ''));
+    'pkg:%s/%s@%s%s' % [if source == null then 'generic' else 'cargo', package.name, package.version, origin],
+
   // The source of a package that is not in the workspace.
   local fetched(at, args, package, vendored) =
     local override = overrideOf(args, package);
@@ -532,7 +543,10 @@ local rust = {
       else if package.hash == null then native.checkout(package.source, args.src)
       else tools.unpack({
         name: name + '-source',
-        archive: native.fetch({ name: name + '.crate', crate: '%(name)s@%(version)s' % package, hash: package.hash }),
+        archive: native.fetch({ name: name + '.crate', crate: '%(name)s@%(version)s' % package, hash: package.hash }) {
+          // This keeps the fetch away from the default registry, if the crate is from another.
+          billOfMaterials:: { isComplete: true, components: [{ purl: purlOf(package) }] },
+        },
         strip: 1,
       })
     );
@@ -561,13 +575,12 @@ local rust = {
       env: unit.env + get(args, 'env', {}) + unit.override.env,
       inputs: compiler.toolchain + finish.inputs + numbered('library', libraries) + numbered('object', objects) + crates +
               (if script == null then {} else compiler.scriptInputs) + {
-        // The name of a crate with a path may be private, or may mean another crate in the registry.
         local isLocal = unit.from.source == null,
         src: if isLocal && isLinked then unit.src else unit.src {
           billOfMaterials:: {
             isComplete: !isLocal && !('src' in unit.override),
             components: [{
-              purl: 'pkg:%s/%s@%s' % [if isLocal then 'generic' else 'cargo', unit.from.name, unit.from.version],
+              purl: purlOf(unit.from),
               license: get(unit.env, 'CARGO_PKG_LICENSE', null),
               patches: describePatches(unit.override.patches),
             }],

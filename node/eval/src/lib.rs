@@ -53,6 +53,7 @@ mod run;
 mod session;
 mod standard;
 mod stderr;
+mod vendored;
 mod warning;
 mod wire;
 mod worker;

@@ -7,10 +7,29 @@ use std::{
 };
 
 use jrsonnet_evaluator::ObjValue;
-use protocol::{id::DerivationId, name::Name};
+use protocol::{
+    id::{DerivationId, NarHash},
+    name::Name,
+};
 use serde::{Deserialize, Serialize};
 
-pub type Notes = BTreeMap<DerivationId, Note>;
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Notes {
+    derivations: BTreeMap<DerivationId, Note>,
+    /// The packages that were found in each source.
+    pub vendored: BTreeMap<NarHash, BTreeSet<Declared>>,
+}
+
+impl Notes {
+    pub fn get(&self, id: &DerivationId) -> Option<&Note> {
+        self.derivations.get(id)
+    }
+
+    pub(super) fn append(&mut self, other: &mut Self) {
+        self.derivations.append(&mut other.derivations);
+        self.vendored.append(&mut other.vendored);
+    }
+}
 
 /// The declarations of all handles of one derivation.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -70,7 +89,7 @@ pub(super) struct Pending {
 impl Pending {
     /// Returns the notes of the derivations that have been resolved.
     pub(super) fn resolved(&self) -> Notes {
-        let mut notes = Notes::new();
+        let mut notes = BTreeMap::<DerivationId, Note>::new();
         for Declaration { node, field } in self.handles.values() {
             if let Some(id) = node.as_ref().and_then(|node| node.id())
                 && (field.is_complete || !field.components.is_empty())
@@ -91,6 +110,6 @@ impl Pending {
                 notes.entry(id).or_default().tools.insert(input.clone());
             }
         }
-        notes
+        Notes { derivations: notes, vendored: BTreeMap::new() }
     }
 }

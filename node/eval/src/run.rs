@@ -58,7 +58,16 @@ pub(super) fn run(
             ..reads
         };
         let roots = unbuilt.into_iter().map(OpenQuestion::into_root).collect();
-        return Ok(Outcome { roots, sources, reads, is_incomplete: true, ..Outcome::default() });
+        // The notes say which registry a crate must come from.
+        let notes = session.notes.borrow().resolved();
+        return Ok(Outcome {
+            roots,
+            sources,
+            reads,
+            notes,
+            is_incomplete: true,
+            ..Outcome::default()
+        });
     }
     let result = result.map_err(|error| {
         let attribute = run.at.to_string();
@@ -181,7 +190,11 @@ impl Run {
                 question: None,
             });
         }
-        Ok(Outcome { roots, notes: self.session.notes.borrow().resolved(), ..Outcome::default() })
+        let mut notes = self.session.notes.borrow().resolved();
+        if self.session.unbuilt.borrow().is_empty() {
+            notes.vendored = self.session.vendored();
+        }
+        Ok(Outcome { roots, notes, ..Outcome::default() })
     }
 
     /// Collects the derivations in a value, along with their paths. Unless the value is itself a

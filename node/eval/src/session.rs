@@ -211,6 +211,15 @@ impl Session {
         used.collect()
     }
 
+    /// Returns the packages in each source that has any.
+    pub(super) fn vendored(&self) -> BTreeMap<NarHash, BTreeSet<super::notes::Declared>> {
+        let sources = self.sources.borrow();
+        let found = sources.iter().map(|((path, exclude), hash)| {
+            (*hash, super::vendored::find(&self.request.host_path(path), exclude))
+        });
+        found.filter(|(_, packages)| !packages.is_empty()).collect()
+    }
+
     /// Creates an error that can pass through Jsonnet. Its location is the innermost call in the
     /// author's files.
     pub(super) fn fail(&self, fault: Fault) -> Error {

@@ -16,6 +16,7 @@ from spdx_tools.spdx.validation.document_validator import validate_full_spdx_doc
 MIXED = r"""{ app: assize.run({ name: 'app', tool: fetch({ npm: 'run@1.0.0' }), inputs: {
   a: fetch({ npm: '@s/a@1.0.0' }), b: fetch({ pypi: 'Python_B@2.0' }), c: fetch({ crate: 'c@1.0.0+x' }),
   d: fetch({ url: 'https://example.org/d.tar?token=s3cret' }), e: assize.asTool(fetch({ crate: 'marked@1.0.0' })),
+  g: assize.fetch({ go: 'e.org/a.b/g@v1.0.0', hash: 'h1:' + std.repeat('A', 43) + '=' }),
   f: program('f', [
     { name: 'é "\u001b[2J\u009b', license: 'see <LICENSE>', patches: { 'a b.patch': [] }, gaps: ['\u001b]0;x'] },
     { name: 'odd', patches: { '1:100%-#?.patch': [] } },
@@ -28,7 +29,7 @@ def names(components):
     return sorted(component["name"] for component in components)
 
 
-class Documents(Project):
+class Validated(Project):
     def validate(self, name):
         """Returns the document in CycloneDX."""
         text = self.run_(f"assize sbom {name} --format spdx >../a.spdx.json; assize sbom {name} | tee ../a.cdx.json")
@@ -44,6 +45,8 @@ class Documents(Project):
             self.assertEqual(listed - {unquote(artifact["purl"]) for artifact in found["artifacts"]}, set())
         return document
 
+
+class Documents(Validated):
     def test_bundled_code_is_contained_and_the_compiler_is_not(self):
         jq = self.validate("jq --offline")
         self.assertEqual(names(jq["components"]), ["decNumber", "jq", "llvm-runtimes", "oniguruma", "wasi-libc"])
@@ -109,9 +112,12 @@ class Documents(Project):
         self.assertLessEqual(expected, {component["purl"] for component in app["components"]})
         self.assertEqual(names(app["formulation"][0]["components"]), ["marked", "run"])
         self.assertIn('"url": "1%3A100%25-%23%3F.patch"', json.dumps(app))
-        for component in app["components"]:
-            for download in component.get("externalReferences", []):
-                self.assertRegex(download["url"], "^https://")
+        addresses = {component["name"]: download["url"]
+                     for component in app["components"] for download in component.get("externalReferences", [])}
+        self.assertRegex(addresses.pop("@s/a"), r"^https://.*/@s/a/-/a-1\.0\.0\.tgz$")
+        self.assertEqual(addresses, {"python-b": "pkg:pypi/python-b@2.0", "c": "pkg:cargo/c@1.0.0%2Bx",
+                                     "d.tar": "https://example.org/d.tar",
+                                     "e.org/a.b/g": "pkg:golang/e.org/a.b/g@v1.0.0"})
         self.assertNotRegex(self.run_("assize sbom; assize sbom --format spdx; assize info app"), "s3cret|[\x1b\x9b]")
 
     def test_declarations_lose_no_component(self):

@@ -61,6 +61,7 @@ impl Call {
         for (id, derivation) in evaluation.derivations.iter() {
             if let Kind::Fetch(fetch) = derivation.kind()
                 && peer_archive(derivation).is_none()
+                && bom::internal::graph::foreign_registry(&evaluation.derivations, id).is_none()
             {
                 checked = checked.min(self.check_address(store, id, fetch, stage)?);
             }
