@@ -110,6 +110,17 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::AskingForAdvisories(address) => {
             note(format!("sending the names and versions of the components to {address}"))
         }
+        Notice::UnusedAcceptance(id) => warning(format!(
+            "`{id}` is accepted, but matches no advisory and no unchecked component"
+        )),
+        Notice::ExpiredAcceptance { id, until } => {
+            warning(format!("`{id}` was accepted only until {until}"))
+        }
+        Notice::UnmatchableRecords { first, count } => warning(format!(
+            "skipping {} without a package or a repository in `affected`, such as `{}`",
+            crate::output::count(*count, "record"),
+            first.display()
+        )),
         Notice::UpgradeNotChecked { program, cause } => {
             warning(format!("cannot tell whether an upgrade of `{program}` helps: {cause}"))
         }

@@ -1,6 +1,11 @@
 //! `assize advisories`: list the known vulnerabilities in programs and packages.
 
-use std::{collections::BTreeSet, io, path::PathBuf, process::ExitCode};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::PathBuf,
+    process::ExitCode,
+};
 
 use node::internal::advisories::{self, Checked, Finding, Request};
 use protocol::plain::escape_line;
@@ -19,6 +24,8 @@ const FOUND: u8 = 30;
 ///
 /// Sends the name and version of each component to api.osv.dev, which can thereby tell what you
 /// use. With `--data`, nothing is sent. Advisories that a patch has fixed are left out.
+///
+/// A component counts as checked only if an advisory could have matched it. All others are listed.
 ///
 /// Exits with 30 if an advisory applies, and otherwise with 1 if data is missing or old.
 #[derive(clap::Args, Debug)]
@@ -41,11 +48,19 @@ pub(crate) struct Advisories {
     #[arg(long, value_name = "DAYS", default_value_t = 7, requires = "data")]
     max_age: u64,
 
-    /// Accept an advisory, by any of its names
-    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    /// Accept an advisory by its name, or an unchecked component by its package URL
+    #[arg(long, value_name = "ID")]
     ignore: Vec<String>,
 
-    /// Include the tools of the builds, and advisories that Debian calls unimportant
+    /// Accept those in a file, whose lines are `ID YYYY-MM-DD REASON`, until each line's day
+    #[arg(long, value_name = "FILE")]
+    ignore_file: Vec<PathBuf>,
+
+    /// Exit with 1 if a component is neither checked nor accepted
+    #[arg(long)]
+    strict: bool,
+
+    /// Include the tools of the builds, unmaintained crates, and what Debian calls unimportant
     #[arg(long)]
     all: bool,
 
@@ -59,11 +74,17 @@ pub(crate) struct Advisories {
 
 impl Advisories {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let Self {
-            names, data, download, max_age: days_max, ignore: ignored, all, project, ..
-        } = self;
-        let request =
-            Request { project: project.get(), names, data, download, days_max, ignored, all };
+        let request = Request {
+            project: self.project.get(),
+            names: self.names,
+            data: self.data,
+            download: self.download,
+            days_max: self.max_age,
+            ignored: self.ignore,
+            ignore_files: self.ignore_file,
+            all: self.all,
+            is_strict: self.strict,
+        };
         let report = advisories::check(&context.call(), &request)?;
         if context.json {
             output::json("advisories", &report)?;
@@ -92,42 +113,77 @@ impl Advisories {
 fn print(package: &Checked, is_complete: bool) -> io::Result<()> {
     let title = format!("{} {}", package.name, package.version.as_deref().unwrap_or_default())
         + if package.is_pinned { " (pinned)" } else { "" };
-    let result = match package.advisories.len() {
-        0 if !is_complete => "the check is incomplete".into(),
-        0 if package.checked == 0 => {
-            "not checked, because it has no component that OSV covers".into()
+    let checked = output::count(package.checked, "component");
+    let result = match (package.advisories.len(), package.unchecked.len()) {
+        (0, _) if !is_complete => "the check is incomplete".into(),
+        (0, _) if package.checked == 0 => {
+            "not checked, because no advisory could have matched".into()
         }
-        0 => format!("no open advisories for {}", output::count(package.checked, "component")),
-        1 => "1 advisory".into(),
-        count => format!("{count} advisories"),
+        (0, 0) => format!("no open advisories for {checked}"),
+        (0, others) => format!("no open advisories for {checked}, and {others} not checked"),
+        (1, _) => "1 advisory".into(),
+        (count, _) => format!("{count} advisories"),
     };
     output::say(&format!("{}: {result}", Style::Bold.paint(&escape_line(title.trim_end()))))?;
-    let say = |text: String| output::say(&format!("  {}", escape_line(&text)));
-    for Finding { advisory, component, version, upgrade_helps, .. } in &package.advisories {
-        let others = output::list(advisory.severity.iter().chain(&advisory.aliases));
-        let others = if others.is_empty() { others } else { format!(" ({others})") };
-        say(format!(
-            "{} in {component} {}{others}",
-            advisory.id,
-            version.as_deref().unwrap_or_default()
-        ))?;
-        say(format!("  {}", advisory.summary))?;
-        let fix =
-            advisory.fixed_in.as_ref().map_or("OSV names no version with a fix".into(), |fixed| {
-                format!("fixed in {component} {fixed}")
+    let mut lines = findings(package).into_iter().chain(remarks(package));
+    lines.try_for_each(|line| output::say(&format!("  {}", escape_line(&line))))
+}
+
+fn component(Finding { component, version, .. }: &Finding) -> String {
+    format!("{component} {}", version.as_deref().unwrap_or_default())
+}
+
+fn findings(package: &Checked) -> Vec<String> {
+    let mut lines = Vec::new();
+    for findings in package.advisories.chunk_by(|finding, next| finding.purl == next.purl) {
+        for finding @ Finding { advisory, component: name, upgrade_helps, .. } in findings {
+            let others = output::list(advisory.severity.iter().chain(&advisory.aliases));
+            let others = if others.is_empty() { others } else { format!(" ({others})") };
+            lines.push(format!("{} in {}{others}", advisory.id, component(finding)));
+            lines.push(format!("  {}", advisory.summary));
+            let fix = match &advisory.fixed_in {
+                Some(fixed) => format!("fixed in {name} {fixed}"),
+                None => "OSV names no version with a fix".into(),
+            };
+            lines.push(match upgrade_helps {
+                Some(true) if package.is_pinned => format!("  {fix}; `assize use --update` helps"),
+                Some(true) => format!("  {fix}; `assize upgrade` helps"),
+                Some(false) => format!("  {fix}; an upgrade does not help yet"),
+                None => format!("  {fix}"),
             });
-        say(match upgrade_helps {
-            Some(true) if package.is_pinned => format!("  {fix}; `assize use --update` helps"),
-            Some(true) => format!("  {fix}; `assize upgrade` helps"),
-            Some(false) => format!("  {fix}; an upgrade does not help yet"),
-            None => format!("  {fix}"),
-        })?;
+        }
+        if let [first @ Finding { component: name, all_fixed_in, .. }, _, ..] = findings {
+            let all = format!("all {} advisories in {}", findings.len(), component(first));
+            lines.push(match all_fixed_in {
+                Some(fixed) => format!("{all} are fixed in {name} {fixed}"),
+                None => format!("OSV names no version that ends {all}"),
+            });
+        }
     }
-    let list = |label, all: &BTreeSet<String>| {
-        if all.is_empty() { Ok(()) } else { say(format!("{label}: {}", output::list(all))) }
+    lines
+}
+
+/// Returns the lines about all that does not count as an open advisory.
+fn remarks(package: &Checked) -> Vec<String> {
+    let list = |label: &str, all: &BTreeSet<String>| {
+        (!all.is_empty()).then(|| format!("{label}: {}", output::list(all)))
     };
-    list("ignored", &package.ignored)?;
-    list("unimportant according to Debian", &package.unimportant)?;
-    list("not covered by OSV", &package.uncovered)?;
-    package.gaps.iter().try_for_each(|gap| say(format!("known gap in {gap}")))
+    let mut lines = Vec::from_iter(list("ignored", &package.ignored));
+    for entry in &package.accepted {
+        if let (Some(until), Some(reason)) = (entry.until, &entry.reason) {
+            lines.push(format!("{} is accepted until {until}: {reason}", entry.id));
+        }
+    }
+    lines.extend(list("unimportant according to Debian", &package.unimportant));
+    let notice = |finding: &Finding| format!("{} ({})", component(finding), finding.advisory.id);
+    lines.extend(list("unmaintained", &package.unmaintained.iter().map(notice).collect()));
+    let mut by_reason = BTreeMap::<_, BTreeSet<String>>::new();
+    for part in &package.unchecked {
+        by_reason.entry(part.reason).or_default().insert(part.short_purl().into());
+    }
+    for (reason, purls) in &by_reason {
+        lines.extend(list(&format!("not checked ({reason})"), purls));
+    }
+    lines.extend(package.gaps.iter().map(|gap| format!("known gap in {gap}")));
+    lines
 }

@@ -90,6 +90,17 @@ pub enum Notice<'n> {
     DroppedTool(&'n str),
     /// The components of packages are about to be sent to this address.
     AskingForAdvisories(&'n str),
+    /// An accepted advisory or component is not in the result.
+    UnusedAcceptance(&'n str),
+    ExpiredAcceptance {
+        id: &'n str,
+        until: trust::date::Day,
+    },
+    /// Records in a copy of OSV's data name no package.
+    UnmatchableRecords {
+        first: &'n Path,
+        count: usize,
+    },
     UpgradeNotChecked {
         program: &'n str,
         cause: &'n Error,

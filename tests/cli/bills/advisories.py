@@ -33,7 +33,9 @@ def archive(records):
     return file.getvalue()
 
 
-class Advisories(Project):
+class Scanned(Project):
+    """A project whose requests to OSV go to its own server."""
+
     def setUp(self):
         super().setUp()
         public = ["https://api.osv.dev/", "https://storage.googleapis.com/osv-vulnerabilities/"]
@@ -50,6 +52,13 @@ class Advisories(Project):
     def ids(self, *arguments):
         return [finding["id"] for finding in self.found(*arguments)]
 
+    def report(self, records, options="", code=0):
+        """Returns the result for `app` with a copy that has these records."""
+        self.write("osv.zip", archive(records))
+        return self.data(f"advisories app --data osv.zip {options}", code)["packages"][0]
+
+
+class Advisories(Scanned):
     def test_answers_equal_those_of_osv_scanner(self):
         numbers = itertools.count()
         for ecosystem, (purl, name, versions) in ECOSYSTEMS.items():
@@ -83,6 +92,80 @@ class Advisories(Project):
         ]))
         self.assertEqual(self.ids(), ["BULLETIN", "INCOMPLETE"])
         self.assertEqual(self.ids("app --data osv.zip --all --ignore cve-2099-0003,BULLETIN"), ["MINOR"])
+
+    def test_patch_closes_only_its_own_cve(self):
+        one, two = "CVE-2099-0001", "CVE-2099-0002"
+        several = [record("RUSTSEC-2099-1", aliases=[one, two]), record("GHSA-b", aliases=[two])]
+        # OSV's exports give each record the aliases of its aliases.
+        linked = [record("GHSA-a", aliases=[one, two]), record("GHSA-b", aliases=[one, two])]
+        for records, fixes, left in [
+            (several, [one], {"RUSTSEC-2099-1", "GHSA-b", two}),
+            (several, [two], {"RUSTSEC-2099-1", one}),
+            (several, ["GHSA-b"], {"RUSTSEC-2099-1", one}),
+            (several, [one, "GHSA-b"], set()),
+            (several, ["RUSTSEC-2099-1"], set()),
+            (linked, ["GHSA-a"], {"GHSA-b", one, two}),
+            ([record(one, aliases=[two])], [one], {two}),
+            ([record("RUSTSEC-2099-1", aliases=["GHSA-a", "GHSA-b"])], ["GHSA-a"], {"RUSTSEC-2099-1", "GHSA-b"}),
+        ]:
+            for patches, options in [({"fix": fixes}, ""), ({}, "--ignore " + ",".join(fixes))]:
+                with self.subTest(fixes=fixes, options=options):
+                    self.declare("pkg:npm/tea@1.0.0", patches=patches)
+                    found = self.report(records, options, 30 if left else 0)["advisories"]
+                    self.assertEqual({name for entry in found for name in [entry["id"], *entry["aliases"]]}, left)
+
+    def test_debians_two_names_of_a_fault_are_one(self):
+        records = [record("DEBIAN-CVE-2099-0001", "Debian:13", upstream=["CVE-2099-0001"]),
+                   record("DSA-1-1", "Debian:13", upstream=["CVE-2099-0001", "DEBIAN-CVE-2099-0001"])]
+        purl = "pkg:deb/debian/tea@1-1?arch=source&distro=debian-13"
+        self.declare(purl)
+        self.assertEqual(len(self.report(records, code=30)["advisories"]), 1)
+        self.declare(purl, patches={"CVE-2099-0001.patch": []})
+        self.assertEqual(self.report(records)["patched"], ["DEBIAN-CVE-2099-0001"])
+
+    def test_advice_names_the_version_that_ends_all_faults(self):
+        events = [{"introduced": "0"}, {"fixed": "1.2.0"}, {"introduced": "1.5.0"}, {"fixed": "1.6.0"}]
+        records = [record("A", end={"fixed": "1.0.1"}), record("B", end={"fixed": "1.5.2"}, aliases=["A"]),
+                   record("C", entry={"ranges": [{"type": "SEMVER", "events": events}]})]
+
+        def fixes(more):
+            findings = self.report(records + more, code=30)["advisories"]
+            return [(found["fixedIn"], found["allFixedIn"]) for found in findings]
+
+        self.assertEqual(fixes([]), [("1.5.2", "1.6.0"), ("1.2.0", "1.6.0")])
+        self.assertIn("all 2 advisories in tea 1.0.0 are fixed in tea 1.6.0",
+                      self.run_("assize advisories app --data osv.zip", 30))
+        self.assertEqual(fixes([record("D", aliases=["A"])]), [(None, None), ("1.2.0", None)])
+
+    def test_unmaintained_crate_is_no_vulnerability(self):
+        def notice(id, kind):
+            return record(id, "crates.io", entry={"database_specific": {"informational": kind}})
+
+        self.declare("pkg:cargo/tea@1.0.0")
+        old = notice("OLD", "unmaintained")
+        self.assertEqual([entry["id"] for entry in self.report([old])["unmaintained"]], ["OLD"])
+        self.assertIn("unmaintained: tea 1.0.0 (OLD)", self.run_("assize advisories app --data osv.zip --strict"))
+        self.report([old], "--all", 30)
+        self.report([notice("BAD", "unsound")], code=30)
+        self.report([old, record("REAL", "crates.io", aliases=["OLD"])], code=30)
+
+    def test_records_by_hand_are_not_skipped(self):
+        text = json.dumps(record("A", end={"fixed": "2.0.0"}))
+        for old, new in [('"introduced"', '"Introduced"'), ('"affected"', '"AFFECTED"'), ('"npm"', '"NPM"'),
+                         ('"tea"', '"Tea"'), ('"introduced"', '"since"'), ('"ranges"', '"range"')]:
+            self.write("own/a.json", text.replace(old, new))
+            self.assertEqual(self.ids("app --data own"), ["A"], new)
+        self.write("own/a.json", text.replace('"fixed": "2', '"Fixed": "1'))
+        self.write("own/b.json", text.replace('"affected"', '"afected"'))
+        self.run_("assize advisories app --data own")
+        self.assertRegex(self.said, "skipping 1 record .*b.json")
+
+    def test_unwritable_copy_is_named(self):
+        self.server.files["/npm/all.zip"] = archive([record(f"A-{n}") for n in range(5000)])
+        self.run_("assize advisories app --data copy --download --json >/dev/null", 30)
+        self.run_("trap '' XFSZ; ulimit -f 1000; assize advisories app --data copy --download", 1)
+        self.assertRegex(self.said, "(?s)cannot save OSV's data in `copy/npm`.*make room")
+        self.assertEqual([file.name for file in (self.work / "copy/npm").iterdir()], ["all.zip"])
 
     def test_unpatched_copy_keeps_its_advisory(self):
         self.define("""{ app: program('app', [

@@ -49,7 +49,7 @@ impl From<&ExtraError> for CliError {
             ExtraError::NoBill(_) | ExtraError::InactiveTools => with(Code::Failed),
             ExtraError::NothingInstalled => with(Code::NotFound).hint("name a package or a release, or a project with `-f PATH`"),
             ExtraError::Export(error) => error.into(),
-            ExtraError::Advisories(_) => Self::from_error(Code::Failed, error).hint("nothing was checked; try again, or get a copy with `--data DIRECTORY --download`"),
+            ExtraError::Advisories(cause) => Self::from_error(Code::Failed, error).hint(cause.hint()),
             ExtraError::NoProducer(_) => with(Code::NotFound).hint("run `assize fetch NAME` if the file is from a package, or `assize verify FILE SOURCE` to get the outputs of its source"),
             ExtraError::PartialHash(_) => with(Code::NotFound).hint("use the whole hash"),
             ExtraError::Declined => with(Code::Failed),

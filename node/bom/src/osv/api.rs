@@ -8,9 +8,9 @@ use std::{
 
 use fetch::{Config, internal::service::Service};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{Answers, Cause, DataError, Query, Record, copy::parse};
+use super::{Answers, Cause, DataError, Obstacle, Query, Record, input::parse};
 use crate::bill::pruned;
 
 pub const ADDRESS: &str = "https://api.osv.dev/";
@@ -45,8 +45,11 @@ struct Listed {
 }
 
 /// The request for one page of the advisories about a component.
+#[derive(Clone)]
 struct PageRequest<'q> {
     query: &'q Query,
+    /// One spelling of the query's name.
+    name: String,
     /// The token from the previous page. It is empty for the first page.
     token: String,
 }
@@ -55,7 +58,7 @@ struct PageRequest<'q> {
 type Concerned<'q> = BTreeMap<String, BTreeSet<&'q Query>>;
 
 pub fn ask(config: &Config, queries: &BTreeSet<Query>) -> Result<Answers, DataError> {
-    answers(config, queries).map_err(|source| DataError { place: ADDRESS.into(), source })
+    answers(config, queries).map_err(|source| DataError::Read { place: ADDRESS.into(), source })
 }
 
 fn answers(config: &Config, queries: &BTreeSet<Query>) -> Result<Answers, Cause> {
@@ -64,7 +67,7 @@ fn answers(config: &Config, queries: &BTreeSet<Query>) -> Result<Answers, Cause>
     for group in Vec::from_iter(list(&service, queries)?).chunks(DOWNLOADS_MAX) {
         let records = download_records(&service, group.iter().map(|(id, _)| id.as_str()))?;
         for (record, (_, concerned)) in records.into_iter().zip(group) {
-            if record.withdrawn.is_some() {
+            if record.is_withdrawn() {
                 continue;
             }
             let record = Arc::new(record);
@@ -95,17 +98,15 @@ fn download_records<'i>(
 /// Lists the advisories about all queries. Each query has its own pages, which can be empty.
 fn list<'q>(service: &Service, queries: &'q BTreeSet<Query>) -> Result<Concerned<'q>, Cause> {
     let mut found = Concerned::new();
-    let mut pending =
-        Vec::from_iter(queries.iter().map(|query| PageRequest { query, token: String::new() }));
+    let mut pending = Vec::from_iter(queries.iter().flat_map(first_requests));
     for _ in 0..PAGES_MAX {
         for batch in std::mem::take(&mut pending).chunks(BATCH_MAX) {
-            for (page, &PageRequest { query, .. }) in pages(service, batch)?.into_iter().zip(batch)
-            {
+            for (page, request) in pages(service, batch)?.into_iter().zip(batch) {
                 for listed in page.vulns {
-                    found.entry(listed.id).or_default().insert(query);
+                    found.entry(listed.id).or_default().insert(request.query);
                 }
                 if !page.next_page_token.is_empty() {
-                    pending.push(PageRequest { query, token: page.next_page_token });
+                    pending.push(PageRequest { token: page.next_page_token, ..request.clone() });
                 }
             }
             if found.len() > RECORDS_MAX {
@@ -119,15 +120,33 @@ fn list<'q>(service: &Service, queries: &'q BTreeSet<Query>) -> Result<Concerned
     Ok(found)
 }
 
+/// The service compares names exactly, so it is asked for each likely spelling.
+fn first_requests(query: &Query) -> impl Iterator<Item = PageRequest<'_>> {
+    let mut names = BTreeSet::from([query.name.to_lowercase()]);
+    if query.obstacle != Some(Obstacle::Commit) {
+        names.insert(query.name.clone());
+    }
+    if query.family() == "crates.io" {
+        names.extend(["-", "_"].map(|mark| query.name.to_lowercase().replace(['-', '_'], mark)));
+    }
+    names.into_iter().map(move |name| PageRequest { query, name, token: String::new() })
+}
+
+impl PageRequest<'_> {
+    fn to_json(&self) -> Value {
+        let Self { query, name, token } = self;
+        pruned(if query.obstacle == Some(Obstacle::Commit) {
+            json!({ "commit": query.version, "page_token": token })
+        } else {
+            let package = json!({ "ecosystem": query.ecosystem, "name": name });
+            json!({ "package": package, "version": query.version, "page_token": token })
+        })
+    }
+}
+
 /// Returns one page for each request.
 fn pages(service: &Service, batch: &[PageRequest<'_>]) -> Result<Vec<Page>, Cause> {
-    let queries = batch.iter().map(|PageRequest { query, token }| {
-        pruned(json!({
-            "package": { "ecosystem": query.ecosystem, "name": query.name },
-            "version": query.version,
-            "page_token": token,
-        }))
-    });
+    let queries = batch.iter().map(PageRequest::to_json);
     let body = json!({ "queries": Vec::from_iter(queries) });
     let Batch { results } = parse(service.post(&["v1", "querybatch"], &body)?)?;
     if results.len() != batch.len() {

@@ -3,23 +3,23 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File},
-    io::{self, Read},
+    io::{self, BufRead, Read, Write},
     path::Path,
     sync::Arc,
 };
 
 use fetch::{Config, internal::service::Service};
-use serde::de::DeserializeOwned;
 use trust::date::Day;
 
 use super::{
     Answers, Cause, DataError, Query, Record,
-    record::{BYTES_MAX, Subject},
+    input::parse,
+    query::{self, FAMILIES, Subject},
+    tag::Tag,
 };
 
 const ADDRESS: &str = "https://storage.googleapis.com/osv-vulnerabilities/";
 const ARCHIVE: &str = "all.zip";
-const FAMILIES: [&str; 6] = ["Debian", "GIT", "Go", "PyPI", "crates.io", "npm"];
 
 /// Maximum depth of directories. Symlinks may form a cycle.
 const DEPTH_MAX: usize = 8;
@@ -29,43 +29,42 @@ const DAY_SECONDS: u64 = 24 * 60 * 60;
 /// Length of the date at the start of a timestamp, in bytes.
 const DATE_BYTES: usize = "1970-01-01".len();
 
-/// Reads a JSON document of bounded length.
-pub(super) fn parse<T: DeserializeOwned>(from: impl Read) -> Result<T, Cause> {
-    let mut bytes = Vec::new();
-    if from.take(BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > BYTES_MAX {
-        return Err(format!("a document has more than {BYTES_MAX} bytes").into());
-    }
-    Ok(serde_json::from_str(&protocol::text::decode(&bytes)?)?)
-}
-
 /// Replaces `ECOSYSTEM/all.zip` for each ecosystem of the queries.
 pub fn download(
     config: &Config,
     directory: &Path,
     queries: &BTreeSet<Query>,
 ) -> Result<(), DataError> {
-    for family in BTreeSet::from_iter(queries.iter().map(Query::family)) {
-        download_archive(config, family, &directory.join(family)).map_err(|source| DataError {
-            place: format!("{ADDRESS}{family}/{ARCHIVE}"),
-            source,
-        })?;
-    }
-    Ok(())
+    let families = BTreeSet::from_iter(queries.iter().map(Query::family));
+    families
+        .into_iter()
+        .try_for_each(|family| download_archive(config, family, &directory.join(family)))
 }
 
-fn download_archive(config: &Config, family: &str, directory: &Path) -> Result<(), Cause> {
-    let mut reply = Service::new(config, ADDRESS)?.get(&[family, ARCHIVE])?.take(config.limit);
-    fs::create_dir_all(directory)
-        .map_err(|error| format!("cannot create `{}`: {error}", directory.display()))?;
-    let mut file = tempfile::Builder::new().make_in(directory, |path| File::create_new(path))?;
-    io::copy(&mut reply, &mut file)?;
+fn download_archive(config: &Config, family: &str, directory: &Path) -> Result<(), DataError> {
+    let unread =
+        |source: Cause| DataError::Read { place: format!("{ADDRESS}{family}/{ARCHIVE}"), source };
+    let unsaved = |source| DataError::Save { place: directory.display().to_string(), source };
+    let reply = Service::new(config, ADDRESS).and_then(|service| service.get(&[family, ARCHIVE]));
+    let mut reply = reply.map_err(|error| unread(error.into()))?.take(config.limit);
+    fs::create_dir_all(directory).map_err(unsaved)?;
+    let mut file = tempfile::Builder::new()
+        .make_in(directory, |path| File::create_new(path))
+        .map_err(unsaved)?;
+    // `io::copy` would not tell a full disk from a broken connection.
+    while let part @ [_, ..] = reply.fill_buf().map_err(|error| unread(error.into()))? {
+        let length = part.len();
+        file.as_file_mut().write_all(part).map_err(unsaved)?;
+        reply.consume(length);
+    }
     if reply.limit() == 0 {
-        return Err("the file exceeds the setting `fetch.limit`".into());
+        return Err(unread("the file exceeds the setting `fetch.limit`".into()));
     }
     // A reply that is no archive must not replace the previous copy.
-    rawzip::ZipArchive::from_file(file.reopen()?, &mut vec![0; rawzip::RECOMMENDED_BUFFER_SIZE])?;
-    platform::files::replace(file, directory.join(ARCHIVE))?;
-    Ok(())
+    let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
+    rawzip::ZipArchive::from_file(file.reopen().map_err(unsaved)?, &mut buffer)
+        .map_err(|error| unread(error.into()))?;
+    platform::files::replace(file, directory.join(ARCHIVE)).map(drop).map_err(unsaved)
 }
 
 /// Finds the records about the queries, and doubts data that is older than `days_max`.
@@ -78,13 +77,20 @@ pub fn search(
     days_max: u64,
 ) -> Result<Answers, DataError> {
     let mut search = Search { now, ..Search::default() };
+    search.answers.mentions = Some(BTreeMap::new());
     for query in queries {
         search.queries.entry(query.subject()).or_default().push(query);
     }
     search.visit(path, None, 0)?;
-    for Query { ecosystem, .. } in queries {
+    for query @ Query { ecosystem, .. } in queries {
+        let newest_in = |days: &BTreeMap<String, Day>| {
+            let own = days.iter().filter(|(written, _)| {
+                query::family(written) == query.family() && query.is_in_release(written)
+            });
+            own.map(|(_, day)| *day).max()
+        };
         // A single new file beside an archive does not renew the archive.
-        let newest = search.newest_archived.get(ecosystem).or(search.newest_loose.get(ecosystem));
+        let newest = newest_in(&search.newest_archived).or_else(|| newest_in(&search.newest_loose));
         let doubt = match newest {
             None => format!("the copy has no data for {ecosystem}"),
             Some(day) if now.saturating_sub(day.end()).div_ceil(DAY_SECONDS) > days_max => {
@@ -123,10 +129,11 @@ impl Search<'_> {
         family: Option<&'static str>,
         depth: usize,
     ) -> Result<(), DataError> {
-        let failed = |source: Cause| DataError { place: path.display().to_string(), source };
+        let failed = |source: Cause| DataError::Read { place: path.display().to_string(), source };
         let metadata = fs::metadata(path).map_err(|error| failed(error.into()))?;
         let directory = if metadata.is_dir() { path } else { path.parent().unwrap_or(path) };
-        let family = family.or(FAMILIES.into_iter().find(|name| directory.ends_with(name)));
+        let mut families = FAMILIES.into_iter().map(|(family, _)| family);
+        let family = family.or(families.find(|name| directory.ends_with(name)));
         if family.is_some_and(|family| !self.is_wanted(family)) {
             return Ok(());
         }
@@ -148,7 +155,11 @@ impl Search<'_> {
         match extension.to_str().filter(|_| metadata.is_file()) {
             Some("zip") => open().and_then(|file| self.add_archive(file, family)).map_err(failed),
             Some("json") => {
-                self.add(open().and_then(parse).map_err(failed)?, family, Storage::Loose);
+                let record: Record = open().and_then(parse).map_err(failed)?;
+                if record.subjects().next().is_none() && !record.is_withdrawn() {
+                    self.answers.unmatchable.insert(path.into());
+                }
+                self.add(record, family, Storage::Loose);
                 Ok(())
             }
             _ if depth == 0 => {
@@ -159,7 +170,7 @@ impl Search<'_> {
     }
 
     fn is_wanted(&self, family: &str) -> bool {
-        self.queries.keys().any(|subject| subject.ecosystem.starts_with(family))
+        self.queries.keys().any(|subject| subject.family == family)
     }
 
     fn add_archive(&mut self, file: File, family: Option<&str>) -> Result<(), Cause> {
@@ -168,7 +179,7 @@ impl Search<'_> {
         let mut entries = zip.entries(&mut buffer);
         while let Some(header) = entries.next_entry()? {
             let name = String::from_utf8_lossy(header.file_path().as_bytes()).into_owned();
-            if !name.ends_with(".json") || name.starts_with("__MACOSX/") {
+            if !name.to_ascii_lowercase().ends_with(".json") || name.starts_with("__MACOSX/") {
                 continue;
             }
             let entry = zip.get_entry(header.wayfinder())?;
@@ -193,28 +204,42 @@ impl Search<'_> {
         let modified = modified.filter(|day| day.end() <= self.now + 2 * DAY_SECONDS);
         let subjects = BTreeSet::from_iter(record.subjects());
         // The archive of one ecosystem has a few records that also name others.
-        let is_own = |ecosystem: &str| match family {
-            Some(family) => ecosystem.starts_with(family),
-            None => subjects
-                .iter()
-                .all(|other| super::family(other.ecosystem) == super::family(ecosystem)),
+        let is_own = |own: &str| match family {
+            Some(family) => own == family,
+            None => subjects.iter().all(|(_, other)| other.family == own),
         };
         let newest = match storage {
             Storage::Archived => &mut self.newest_archived,
             Storage::Loose => &mut self.newest_loose,
         };
-        for subject in &subjects {
+        let mut concerned = BTreeSet::new();
+        for (ecosystem, subject) in &subjects {
             if let Some(day) = modified
-                && is_own(subject.ecosystem)
+                && is_own(subject.family)
             {
-                let known = newest.entry(subject.ecosystem.into()).or_insert(day);
+                let known = newest.entry((*ecosystem).into()).or_insert(day);
                 *known = day.max(*known);
             }
-            for &query in self.queries.get(subject).into_iter().flatten() {
-                if record.affects(query) {
-                    self.answers.records.entry(query.clone()).or_default().push(record.clone());
-                }
-            }
+            concerned.extend(self.queries.get(subject).into_iter().flatten().copied());
+        }
+        for query in concerned.into_iter().filter(|_| !record.is_withdrawn()) {
+            self.answers.add(query, &record);
+        }
+    }
+}
+
+impl Answers {
+    /// Adds a record of a copy that names the package of a query.
+    fn add(&mut self, query: &Query, record: &Arc<Record>) {
+        let mention = self.mentions.get_or_insert_default().entry(query.clone()).or_default();
+        if query.is_repository() {
+            let counts =
+                record.listed_versions(query).map(|tag| Tag::new(&query.name, tag).numbers());
+            let counts = counts.filter(|count| *count > 0);
+            mention.tag_numbers_min = counts.chain(mention.tag_numbers_min).min();
+        }
+        if record.affects(query) {
+            self.records.entry(query.clone()).or_default().push(record.clone());
         }
     }
 }

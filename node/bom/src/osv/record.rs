@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Advisory, Query};
-use crate::{bill::Component, purl::python_name};
-
-/// Maximum length of a record or an answer, in bytes. The service has the same limit.
-pub(super) const BYTES_MAX: u64 = 32 << 20;
+use super::{
+    Query,
+    query::{Subject, Version},
+    tag::Tag,
+};
 
 /// Maximum length of a summary, in characters.
 const SUMMARY_CHARS_MAX: usize = 200;
@@ -18,7 +18,7 @@ const SUMMARY_CHARS_MAX: usize = 200;
 pub struct Record {
     pub(super) id: String,
     pub(super) modified: String,
-    pub(super) withdrawn: Option<String>,
+    withdrawn: Option<String>,
     aliases: Option<Vec<String>>,
     /// The faults that a distribution's record is about.
     upstream: Option<Vec<String>>,
@@ -54,67 +54,18 @@ struct Range {
     events: Vec<BTreeMap<String, String>>,
 }
 
-/// A version that sorts by the rules of its ecosystem.
+/// The place of an event among the versions.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Version {
-    First,
-    Debian(fetch::internal::debian_version::Key),
-    Python(pep440_rs::Version),
-    Semantic(semver::Version),
-    Tag(String),
+struct Boundary {
+    version: Version,
+    /// `true` if the event takes effect only above its version.
+    is_above: bool,
 }
 
-/// An event that begins or ends an interval of affected versions. Where one interval ends and the
-/// next begins, the later variant decides.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Boundary {
-    Fixed,
-    Introduced,
-    LastAffected,
-}
-
-impl Query {
-    /// Parses a version by the rules of the query's ecosystem.
-    fn parse_version(&self, text: &str) -> Option<Version> {
-        let bare = text.trim_start_matches('v');
-        Some(match self.family() {
-            _ if text == "0" => Version::First,
-            "Debian" => Version::Debian(fetch::internal::debian_version::key(text)),
-            "PyPI" => Version::Python(text.parse().ok()?),
-            "GIT" => Version::Tag(bare.into()),
-            _ => {
-                let bare = bare.split('+').next()?;
-                let mut completed = ["", ".0", ".0.0"].iter().map(|zeros| format!("{bare}{zeros}"));
-                Version::Semantic(completed.find_map(|version| version.parse().ok())?)
-            }
-        })
-    }
-
-    pub(super) fn subject(&self) -> Subject<'_> {
-        Subject::new(&self.ecosystem, &self.name)
-    }
-}
-
-/// A package without a version.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Subject<'e> {
-    pub(super) ecosystem: &'e str,
-    /// The name in its normal form.
-    name: String,
-}
-
-impl<'e> Subject<'e> {
-    fn new(ecosystem: &'e str, name: &str) -> Self {
-        let name = match ecosystem {
-            "PyPI" => python_name(name),
-            "GIT" => {
-                let without_scheme = name.rsplit("://").next().unwrap_or(name);
-                without_scheme.trim_end_matches('/').trim_end_matches(".git").to_lowercase()
-            }
-            _ => name.into(),
-        };
-        Self { ecosystem, name }
-    }
+/// Returns the normal form of a name. Debian's record of a CVE has that CVE's name after a prefix.
+pub(super) fn key(name: &str) -> String {
+    let name = name.trim().to_uppercase();
+    name.strip_prefix("DEBIAN-").filter(|rest| rest.starts_with("CVE-")).unwrap_or(&name).into()
 }
 
 impl Range {
@@ -123,134 +74,149 @@ impl Range {
         self.events.iter().flatten().map(|(kind, version)| (kind.as_str(), version))
     }
 
-    /// Returns `None` if a version is invalid.
+    /// Returns `None` if the range cannot be read.
     fn includes(&self, query: &Query) -> Option<bool> {
         let own = query.parse_version(&query.version)?;
+        self.events().find(|(kind, _)| *kind == "introduced")?;
         let mut has_limit = false;
         let mut is_below_a_limit = false;
-        let mut passed = Vec::new();
+        // A start and an end at one version cancel out, whether they form an empty interval or join
+        // two others.
+        let mut starts_less_ends = BTreeMap::<Boundary, i64>::new();
         for (kind, text) in self.events() {
-            if kind == "limit" {
-                has_limit = true;
-                is_below_a_limit |= text.contains('*') || own < query.parse_version(text)?;
-                continue;
-            }
-            let version = query.parse_version(text)?;
-            let boundary = match kind {
-                "fixed" if version <= own => Boundary::Fixed,
-                "introduced" if version <= own => Boundary::Introduced,
-                "last_affected" if version < own => Boundary::LastAffected,
-                _ => continue,
+            let (change, is_above) = match kind {
+                "introduced" => (1, false),
+                "fixed" => (-1, false),
+                "last_affected" => (-1, true),
+                "limit" => {
+                    has_limit = true;
+                    is_below_a_limit |= text.contains('*') || own < query.parse_version(text)?;
+                    continue;
+                }
+                _ => return None,
             };
-            passed.push((version, boundary));
+            let version = query.parse_version(text)?;
+            if version < own || version == own && !is_above {
+                *starts_less_ends.entry(Boundary { version, is_above }).or_default() += change;
+            }
         }
-        let is_in_interval = matches!(passed.iter().max(), Some((_, Boundary::Introduced)));
-        Some(is_in_interval && (!has_limit || is_below_a_limit))
+        let last_change = starts_less_ends.into_values().rfind(|change| *change != 0);
+        Some(last_change.is_some_and(i64::is_positive) && (!has_limit || is_below_a_limit))
     }
 }
 
 impl Affected {
-    fn subjects(&self) -> impl Iterator<Item = Subject<'_>> {
+    /// Returns the ecosystems as they are written, each with its package.
+    fn subjects(&self) -> impl Iterator<Item = (&str, Subject<'_>)> {
         let package = self.package.as_ref().filter(|package| !package.ecosystem.is_empty());
         // The ranges of a registry's package may name a repository, but its versions are no tags.
-        let has_tags = package.is_none_or(|package| package.ecosystem == "OSS-Fuzz");
+        let has_tags =
+            package.is_none_or(|package| package.ecosystem.eq_ignore_ascii_case("OSS-Fuzz"));
         let ranges = self.ranges.iter().flatten().filter(move |_| has_tags);
-        let repositories =
-            ranges.filter_map(|range| Some(Subject::new("GIT", range.repo.as_ref()?)));
-        repositories.chain(package.map(|package| Subject::new(&package.ecosystem, &package.name)))
+        let repositories = ranges.filter_map(|range| Some(("GIT", range.repo.as_ref()?)));
+        let names = repositories.chain(package.map(|package| (&*package.ecosystem, &package.name)));
+        let names = names.filter(|(_, name)| !name.is_empty());
+        names.map(|(ecosystem, name)| (ecosystem, Subject::new(ecosystem, name)))
     }
 
     /// Commits and tags have no order without their repository.
     fn ordered_ranges(&self, query: &Query) -> impl Iterator<Item = &Range> {
-        self.ranges.iter().flatten().filter(|range| range.kind != "GIT" && query.ecosystem != "GIT")
+        let has_order =
+            |range: &&Range| !range.kind.eq_ignore_ascii_case("GIT") && !query.is_repository();
+        self.ranges.iter().flatten().filter(has_order)
     }
 
     fn includes(&self, query: &Query) -> bool {
-        let own = query.parse_version(&query.version);
-        let is_own = |version: &String| {
-            *version == query.version || own.is_some() && query.parse_version(version) == own
-        };
         let listed = self.versions.as_deref().unwrap_or_default();
-        // A range that cannot be read applies, unless OSV has listed its versions.
-        let applies = |range: &Range| range.includes(query).unwrap_or(listed.is_empty());
-        listed.iter().any(is_own) || self.ordered_ranges(query).any(applies)
+        if listed.contains(&query.version) {
+            return true;
+        } else if query.is_repository() {
+            // The digits in a commit or in a branch are no version.
+            let own = Tag::new(&query.name, &query.version);
+            let is_own = |tag: &String| Tag::new(&query.name, tag).is_same(&own);
+            return query.obstacle.is_none() && listed.iter().any(is_own);
+        }
+        let own = query.parse_version(&query.version);
+        let mut verdicts = self.ordered_ranges(query).map(|range| range.includes(query)).peekable();
+        // An entry applies if its ranges cannot be read, unless OSV has listed its versions.
+        let is_unreadable = verdicts.peek().is_none() && listed.is_empty();
+        is_unreadable
+            || verdicts.any(|verdict| verdict.unwrap_or(listed.is_empty()))
+            || own.is_some() && listed.iter().any(|version| query.parse_version(version) == own)
     }
 }
 
 impl Record {
-    pub(super) fn subjects(&self) -> impl Iterator<Item = Subject<'_>> {
+    /// Returns the ecosystems as they are written, each with its package.
+    pub(super) fn subjects(&self) -> impl Iterator<Item = (&str, Subject<'_>)> {
         self.affected.iter().flatten().flat_map(Affected::subjects)
     }
 
-    /// Returns the entries that include the package and the version of a query.
+    /// Returns the entries about the package of a query, whatever its version.
     fn entries(&self, query: &Query) -> impl Iterator<Item = &Affected> {
         self.affected.iter().flatten().filter(|entry| {
-            entry.subjects().any(|subject| subject == query.subject()) && entry.includes(query)
+            entry.subjects().any(|(ecosystem, subject)| {
+                subject == query.subject() && query.is_in_release(ecosystem)
+            })
         })
     }
 
+    pub(super) fn is_withdrawn(&self) -> bool {
+        self.withdrawn.as_ref().is_some_and(|time| !time.is_empty())
+    }
+
     pub(super) fn affects(&self, query: &Query) -> bool {
-        self.withdrawn.is_none() && self.entries(query).next().is_some()
+        !self.is_withdrawn() && self.entries(query).any(|entry| entry.includes(query))
     }
 
-    pub(super) fn advisory(&self, query: &Query, component: &Component) -> Advisory {
-        let fixed_in = self.next_fix(query);
-        let patched = patched_ids(component, fixed_in.is_some());
-        let is_patched = |id: &String| patched.iter().any(|fixed| fixed.eq_ignore_ascii_case(id));
-        let upstream = self.upstream.as_deref().unwrap_or_default();
-        let mut aliases = BTreeSet::from_iter(self.aliases.iter().flatten().cloned());
-        // A bulletin about several faults is not the same as any of them.
-        if let [only] = upstream {
-            aliases.insert(only.clone());
-        }
-        Advisory {
-            id: self.id.clone(),
-            is_patched: aliases.iter().chain([&self.id]).any(is_patched)
-                || !upstream.is_empty() && upstream.iter().all(is_patched),
-            aliases,
-            summary: self.first_line().chars().take(SUMMARY_CHARS_MAX).collect(),
-            severity: self.severity(query).map(str::to_lowercase),
-            fixed_in,
-        }
+    /// Returns the versions that are listed for the package of a query.
+    pub(super) fn listed_versions(&self, query: &Query) -> impl Iterator<Item = &String> {
+        self.entries(query).flat_map(|entry| entry.versions.iter().flatten())
     }
 
-    /// Returns the lowest version above that of the query which has a fix.
-    fn next_fix(&self, query: &Query) -> Option<String> {
+    /// Returns the versions above that of the query which end an interval.
+    pub(super) fn later_fixes(&self, query: &Query) -> impl Iterator<Item = &String> {
         let own = query.parse_version(&query.version);
-        let (_, text) = self
-            .entries(query)
+        self.entries(query)
             .flat_map(|entry| entry.ordered_ranges(query))
             .flat_map(Range::events)
-            .filter(|(kind, _)| *kind == "fixed")
-            .map(|(_, text)| (query.parse_version(text), text))
-            .filter(|(version, _)| *version > own)
-            .min()?;
-        Some(text.clone())
+            .filter(move |(kind, text)| {
+                *kind == "fixed" && own.is_some() && query.parse_version(text) > own
+            })
+            .map(|(_, text)| text)
+    }
+
+    /// Returns the id and the aliases. A bulletin about several faults is not the same as any of them.
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+        let is_about_one = self.upstream_keys().len() == 1;
+        let upstream = self.upstream.iter().flatten().filter(move |_| is_about_one);
+        [&self.id].into_iter().chain(self.aliases.iter().flatten()).chain(upstream)
+    }
+
+    pub(super) fn keys(&self) -> BTreeSet<String> {
+        self.names().map(|name| key(name)).collect()
+    }
+
+    pub(super) fn upstream_keys(&self) -> BTreeSet<String> {
+        self.upstream.iter().flatten().map(|name| key(name)).collect()
     }
 
     /// Returns the first rating. Each database has its own field for it.
-    fn severity(&self, query: &Query) -> Option<&str> {
-        let ratings = self.entries(query).flat_map(|entry| {
+    pub(super) fn severity(&self, query: &Query) -> Option<String> {
+        let entries = self.entries(query).filter(|entry| entry.includes(query));
+        let ratings = entries.flat_map(|entry| {
             [&entry.ecosystem_specific["urgency"], &entry.database_specific["informational"]]
         });
-        ratings.chain([&self.database_specific["severity"]]).find_map(Value::as_str)
+        let general = ["informational", "severity"].map(|field| &self.database_specific[field]);
+        ratings.chain(general).find_map(Value::as_str).map(str::to_lowercase)
     }
 
-    /// Returns the first line of the summary, or else of the details.
-    fn first_line(&self) -> &str {
+    /// Returns the start of the summary's first line, or else of the details.
+    pub(super) fn summary(&self) -> String {
         let mut lines = self.summary.iter().chain(&self.details).flat_map(|text| text.lines());
-        lines.find(|line| !line.trim().is_empty()).unwrap_or_default()
+        let first = lines.find(|line| !line.trim().is_empty()).unwrap_or_default();
+        first.chars().take(SUMMARY_CHARS_MAX).collect()
     }
-}
-
-/// Returns the ids of the advisories that the patches of a component fix.
-fn patched_ids(component: &Component, has_later_fix: bool) -> Vec<&String> {
-    // If Debian names a later revision, its patch in this one was incomplete. A changelog proves
-    // nothing.
-    let counts = |name: &str| {
-        !name.starts_with("debian/") || !has_later_fix && name.starts_with("debian/patches/")
-    };
-    component.patches.iter().filter(|(name, _)| counts(name)).flat_map(|(_, ids)| ids).collect()
 }
 
 #[cfg(test)]
@@ -267,6 +233,13 @@ mod tests {
                 "1.0.0 2.0.0",
                 "0.9.0 3.0.0",
             ),
+            (
+                "npm",
+                "introduced=0 fixed=2.0.2 introduced=3.0.0 fixed=3.0.0",
+                "2.0.1",
+                "3.0.0 3.1.0",
+            ),
+            ("Debian:13", "introduced=0 fixed=0 introduced=2-1", "2-1", "1-1"),
             ("Go", "introduced=1.0.0 last_affected=1.0.0", "1.0.0", "1.0.1"),
             ("crates.io", "introduced=0 limit=2.0.0", "1.0.0", "2.0.0"),
             ("PyPI", "introduced=1.0a1 fixed=1.0.post1", "1.0 1.0.0", "1.0.dev1 1.0.post10 1!0.1"),
@@ -287,6 +260,7 @@ mod tests {
                         ecosystem: ecosystem.into(),
                         name: "a".into(),
                         version: version.into(),
+                        obstacle: None,
                     };
                     assert_eq!(range.includes(&query), Some(expected), "{query:?}");
                 }

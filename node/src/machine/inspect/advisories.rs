@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, path::PathBuf};
 
 use bom::internal::{
     bill::{Bill, Component},
-    osv::{self, Advisory, Answers, Query},
+    osv::{
+        self, Advisory, Answers, Kind, Obstacle, Query,
+        accepted::{Accepted, Entry},
+    },
 };
 use serde::Serialize;
 
@@ -27,9 +30,15 @@ pub struct Request {
     pub data: Option<PathBuf>,
     pub download: bool,
     pub days_max: u64,
+    /// Lists of accepted advisories and components.
     pub ignored: Vec<String>,
-    /// `true` to include the tools of builds, and advisories that Debian calls unimportant.
+    /// Files with further ones. No file is read unless the user names it, because a confined program
+    /// could have written it.
+    pub ignore_files: Vec<PathBuf>,
+    /// `true` to include the tools of builds, and the advisories that are no vulnerabilities.
     pub all: bool,
+    /// `true` if an unchecked component makes the check incomplete.
+    pub is_strict: bool,
 }
 
 #[derive(Default, Serialize)]
@@ -37,6 +46,9 @@ pub struct Report {
     pub packages: Vec<Checked>,
     /// The reasons why there may be further advisories.
     pub incomplete: Vec<String>,
+    /// The accepted names that match nothing.
+    pub unused: BTreeSet<String>,
+    pub expired: Vec<Entry>,
 }
 
 /// The result for one package.
@@ -44,17 +56,33 @@ pub struct Report {
 pub struct Checked {
     pub name: String,
     pub version: Option<String>,
-    /// The number of components with current data.
+    /// The number of components that an advisory could have matched.
     pub checked: usize,
+    /// All other components.
+    pub unchecked: Vec<Unchecked>,
     pub advisories: Vec<Finding>,
+    pub unmaintained: Vec<Finding>,
     pub patched: BTreeSet<String>,
     pub ignored: BTreeSet<String>,
+    /// The accepted names that match something.
+    pub accepted: BTreeSet<Entry>,
     pub unimportant: BTreeSet<String>,
-    /// The components that OSV cannot know.
+    /// The names of the unchecked components that newer data would not change.
     pub uncovered: BTreeSet<String>,
     pub gaps: BTreeSet<String>,
     #[serde(rename = "pinned")]
     pub is_pinned: bool,
+}
+
+/// A component whose advisories could have been missed.
+#[derive(Serialize)]
+pub struct Unchecked {
+    pub component: String,
+    pub version: Option<String>,
+    pub purl: String,
+    pub reason: Obstacle,
+    #[serde(rename = "accepted")]
+    pub is_accepted: bool,
 }
 
 /// An advisory that applies to a component.
@@ -66,12 +94,15 @@ pub struct Finding {
     pub component: String,
     pub version: Option<String>,
     pub purl: String,
+    /// The version that ends all open advisories of the component.
+    pub all_fixed_in: Option<String>,
     /// `None` if the package is not installed, or if its current version cannot be checked.
     pub upgrade_helps: Option<bool>,
 }
 
 pub fn check(call: &Call, request: &Request) -> Result<Report> {
     let mut report = Report::default();
+    let accepted = request.accepted(&mut report.expired)?;
     let subjects = subjects(call, request, &mut report.incomplete)?;
     let answers =
         request.ask(call, subjects.iter().map(|subject| &subject.bill), request.download)?;
@@ -81,16 +112,40 @@ pub fn check(call: &Call, request: &Request) -> Result<Report> {
             .values()
             .map(|doubt| format!("{doubt}; renew it with `--data DIRECTORY --download`")),
     );
-    report.packages = subjects.iter().map(|subject| request.judge(subject, &answers)).collect();
-
-    check_upgrades(call, request, &subjects, &mut report.packages)?;
+    report.packages =
+        subjects.iter().map(|subject| request.judge(subject, &answers, &accepted)).collect();
+    // An entry may be about the very part that is missing.
+    if report.incomplete.is_empty() {
+        let used = report.packages.iter().flat_map(|package| &package.accepted);
+        report.unused = accepted.unused(&used.collect());
+    }
+    if request.is_strict {
+        report.incomplete.extend(report.packages.iter().filter_map(Checked::shortfall));
+    }
+    warn(call, &report, &answers);
+    check_upgrades(call, request, &accepted, &subjects, &mut report.packages)?;
     Ok(report)
+}
+
+fn warn(call: &Call, report: &Report, answers: &Answers) {
+    if let Some(first) = answers.unmatchable.first() {
+        call.machine.tell(Notice::UnmatchableRecords { first, count: answers.unmatchable.len() });
+    }
+    for Entry { id, until, .. } in &report.expired {
+        if let Some(until) = *until {
+            call.machine.tell(Notice::ExpiredAcceptance { id, until });
+        }
+    }
+    for id in &report.unused {
+        call.machine.tell(Notice::UnusedAcceptance(id));
+    }
 }
 
 /// Records for each finding in an installed program whether an upgrade would remove it.
 fn check_upgrades(
     call: &Call,
     request: &Request,
+    accepted: &Accepted,
     subjects: &[Subject],
     results: &mut [Checked],
 ) -> Result<()> {
@@ -123,7 +178,7 @@ fn check_upgrades(
     }
     let answers = request.ask(call, upgrades.iter().map(|(_, new)| &new.bill), false)?;
     for (checked, new) in upgrades {
-        let after = request.judge(&new, &answers);
+        let after = request.judge(&new, &answers, accepted);
         // A component that has moved out of OSV's sight is not thereby fixed.
         let is_known = answers.doubts.is_empty() && after.uncovered.is_subset(&checked.uncovered);
         for old in &mut checked.advisories {
@@ -169,6 +224,18 @@ fn subjects(
 }
 
 impl Request {
+    /// Returns what the user accepts today.
+    fn accepted(&self, expired: &mut Vec<Entry>) -> Result<Accepted> {
+        let mut accepted = Accepted::default();
+        for list in &self.ignored {
+            accepted.add_names(list);
+        }
+        for file in &self.ignore_files {
+            expired.extend(accepted.add_file(file, attest::now()).map_err(ExtraError::from)?);
+        }
+        Ok(accepted)
+    }
+
     fn components<'b>(&self, bill: &'b Bill) -> impl Iterator<Item = &'b Component> {
         bill.contains.iter().chain(bill.tools.iter().filter(|_| self.all))
     }
@@ -179,9 +246,8 @@ impl Request {
         bills: impl Iterator<Item = &'b Bill>,
         download: bool,
     ) -> Result<Answers> {
-        let queries = BTreeSet::from_iter(
-            bills.flat_map(|bill| self.components(bill)).filter_map(Query::new),
-        );
+        let queries =
+            BTreeSet::from_iter(bills.flat_map(|bill| self.components(bill)).flat_map(Query::new));
         let mut config = call.machine.config()?.fetch.clone();
         config.offline |= call.request.offline;
         let answers = match &self.data {
@@ -200,42 +266,80 @@ impl Request {
         Ok(answers.map_err(ExtraError::from)?)
     }
 
-    fn judge(&self, Subject { name, bill, .. }: &Subject, answers: &Answers) -> Checked {
-        let version = bill.package.version.clone();
+    fn judge(&self, subject: &Subject, answers: &Answers, accepted: &Accepted) -> Checked {
+        let Subject { name, bill, .. } = subject;
         let mut checked = Checked {
             name: name.clone(),
-            version,
+            version: bill.package.version.clone(),
             gaps: bill.contents().gaps,
             ..Checked::default()
         };
+        if self.components(bill).next().is_none() {
+            checked.add_unchecked(&bill.package, Obstacle::NoComponents, accepted);
+        }
         for component in self.components(bill) {
-            match Query::new(component) {
-                Some(query) => {
-                    checked.checked += usize::from(!answers.doubts.contains_key(&query.ecosystem))
-                }
-                None => _ = checked.uncovered.insert(component.name.clone()),
+            match answers.obstacle(component) {
+                Some(obstacle) => checked.add_unchecked(component, obstacle, accepted),
+                None => checked.checked += 1,
             }
-            for advisory in answers.about(component) {
-                if advisory.is_patched {
-                    checked.patched.insert(advisory.id);
-                } else if advisory.names().any(|name| {
-                    self.ignored.iter().any(|ignored| ignored.eq_ignore_ascii_case(name))
-                }) {
-                    checked.ignored.insert(advisory.id);
-                } else if advisory.is_unimportant() && !self.all {
-                    checked.unimportant.insert(advisory.id);
-                } else {
-                    let Component { name, version, purl, .. } = component.clone();
-                    checked.advisories.push(Finding {
-                        advisory,
-                        component: name,
-                        version,
-                        purl,
-                        upgrade_helps: None,
-                    });
+            let assessment = answers.assess(component, accepted);
+            checked.accepted.extend(accepted.for_advisories(&assessment));
+            checked.patched.extend(assessment.patched);
+            checked.ignored.extend(assessment.ignored);
+            let mut open = Vec::new();
+            for advisory in assessment.open {
+                match advisory.kind() {
+                    Kind::Unimportant if !self.all => _ = checked.unimportant.insert(advisory.id),
+                    Kind::Unmaintained if !self.all => {
+                        checked.unmaintained.push(Finding::new(advisory, component, None));
+                    }
+                    _ => open.push(advisory),
                 }
             }
+            let fix = Advisory::common_fix(component, &open);
+            let finding = |advisory| Finding::new(advisory, component, fix.clone());
+            checked.advisories.extend(open.into_iter().map(finding));
         }
         checked
+    }
+}
+
+impl Finding {
+    fn new(advisory: Advisory, component: &Component, all_fixed_in: Option<String>) -> Self {
+        let Component { name, version, purl, .. } = component.clone();
+        Self { advisory, component: name, version, purl, all_fixed_in, upgrade_helps: None }
+    }
+}
+
+impl Checked {
+    fn add_unchecked(&mut self, component: &Component, reason: Obstacle, accepted: &Accepted) {
+        let Component { name, version, purl, .. } = component.clone();
+        if !matches!(reason, Obstacle::NoData | Obstacle::NoComponents) {
+            self.uncovered.insert(name.clone());
+        }
+        let entries = accepted.for_component(&purl);
+        let is_accepted = !entries.is_empty();
+        self.accepted.extend(entries);
+        self.unchecked.push(Unchecked { component: name, version, purl, reason, is_accepted });
+    }
+
+    /// Returns the reason why a strict check is incomplete. Missing data has its own.
+    fn shortfall(&self) -> Option<String> {
+        let counts = |part: &&Unchecked| !part.is_accepted && part.reason != Obstacle::NoData;
+        let purls = Vec::from_iter(self.unchecked.iter().filter(counts).map(Unchecked::short_purl));
+        (!purls.is_empty()).then(|| {
+            format!(
+                "`{}` has parts that are not checked; accept them with `--ignore '{}'`",
+                self.name,
+                purls.join(",")
+            )
+        })
+    }
+}
+
+impl Unchecked {
+    /// Returns the package URL without its qualifiers.
+    pub fn short_purl(&self) -> &str {
+        self.purl.split('?').next().unwrap_or_default()
     }
 }
