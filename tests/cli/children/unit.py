@@ -67,7 +67,7 @@ class Unit(Installed):
         self.assertFalse(is_running(child))
 
     def test_number_of_processes_is_limited(self):
-        script = "for a in $(seq 40); do (for b in $(seq 40); do (read line <&3) & done; wait) & done 3< <(sleep 1000); wait -n"
+        script = "exec 3< <(sleep 1000); for n in $(seq 2000); do (read line <&3) & done"
         settings = self.settings["XDG_CONFIG_HOME"] / "assize/config.jsonnet"
         original = settings.read_text()
         self.addCleanup(self.assize, "upgrade", "busybox")
