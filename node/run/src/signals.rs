@@ -59,8 +59,8 @@ pub(crate) struct Signals {
     /// The signals that an earlier program of this process has blocked, and those that have arrived.
     held: AtomicU32,
     held_pending: AtomicU32,
-    /// `true` once the program has got the `SIGTERM` of a stopped run.
-    knows_stop: AtomicBool,
+    /// `true` once the `SIGTERM` of a stopped run has gone to a handler.
+    had_handler: AtomicBool,
     /// `true` once a thread has begun to end this process.
     is_ending: AtomicBool,
     watcher: OnceLock<Watcher>,
@@ -160,18 +160,17 @@ impl Signals {
     }
 
     /// Ends the program if its run has been stopped. A handler of `SIGTERM` gets some time first, in
-    /// which make removes its unfinished targets. Returns `true` if that time begins.
-    pub(crate) fn heed_stop(self: &Arc<Self>) -> bool {
+    /// which make removes its unfinished targets.
+    pub(crate) fn heed_stop(self: &Arc<Self>) {
         if !self.is_stopped() {
-            return false;
+            return;
         }
-        if self.dispositions[SIGTERM as usize].load(SeqCst) != HANDLE
-            && !self.knows_stop.load(SeqCst)
-        {
+        let is_handled = self.dispositions[SIGTERM as usize].load(SeqCst) == HANDLE;
+        if !is_handled && !self.had_handler.load(SeqCst) {
             self.take_default_action(SIGTERM);
         }
-        if self.knows_stop.swap(true, SeqCst) {
-            return false;
+        if self.had_handler.swap(true, SeqCst) {
+            return;
         }
         self.hold(Some(0));
         self.post(SIGTERM);
@@ -183,7 +182,6 @@ impl Signals {
         if thread::Builder::new().spawn(end_later).is_err() {
             self.take_default_action(SIGTERM);
         }
-        true
     }
 
     /// Returns only in the first thread that wants to end this process, so that a signal and the
@@ -221,8 +219,7 @@ impl Signals {
     /// Passes a signal on. If the program does not take an urgent one in time, the default applies.
     fn arrived(self: &Arc<Self>, signal: i32) {
         if signal == SIGTERM && self.is_stopped() {
-            self.heed_stop();
-            return;
+            return self.heed_stop();
         }
         // make and the shell would wait for a child that ignores Ctrl-C.
         let is_watched = self.watcher.get().is_some_and(|watcher| !watcher.ignores_ctrl_c);
@@ -307,6 +304,11 @@ impl Signals {
     pub(crate) fn has_handlers(&self) -> bool {
         self.watcher.get().is_some()
             && self.dispositions.iter().any(|disposition| disposition.load(SeqCst) == HANDLE)
+    }
+
+    /// Returns `true` if a signal that asks the program to end waits for its handler.
+    pub(crate) fn is_asked_to_end(&self) -> bool {
+        URGENT.iter().any(|signal| self.pending.load(SeqCst) >> signal & 1 != 0)
     }
 
     pub(crate) fn is_pending(&self) -> bool {

@@ -159,7 +159,8 @@ impl Call<'_> {
         let wanted = *id as i32;
         loop {
             // A handler that waits for all children would miss one that this call has taken.
-            if signals.heed_stop() {
+            signals.heed_stop();
+            if signals.is_asked_to_end() {
                 return Err(Errno::INTR);
             }
             let candidates = Vec::from_iter(own.iter().copied().filter(|child| match wanted {
