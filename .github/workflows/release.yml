@@ -18,24 +18,25 @@ jobs:
         target: [x86_64-linux, aarch64-linux, x86_64-windows, x86_64-macos, aarch64-macos]
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: { persist-credentials: false }
       - name: Compare the tag with the version
         run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: rustup default 1.95.0 && .ci/setup cross
-      - run: cli/dist/make dist --target ${{ matrix.target }} --address "$ADDRESS"
-      - uses: actions/upload-artifact@v6
+      - run: cli/dist/make dist --target "$TARGET" --address "$ADDRESS"
+        env: { TARGET: '${{ matrix.target }}' }
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with: { name: '${{ matrix.target }}', path: 'dist/assize*' }
   compilers:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: { persist-credentials: false }
       - run: rustup default 1.95.0 && cargo install --locked --debug --path cli
       # Each recipe fails unless its files have the pinned hashes.
       - run: packages/rust/rebuild ~/rust && packages/go/rebuild ~/go-wasm
       - run: cli/dist/compilers dist ~/rust ~/go-wasm
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with: { name: compilers, path: dist }
   publish:
     needs: [executables, compilers]
@@ -45,18 +46,20 @@ jobs:
       contents: write
       id-token: write
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: { persist-credentials: false }
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with: { path: dist, merge-multiple: true }
       - run: cli/dist/finish dist "$ADDRESS"
-      - uses: actions/attest-build-provenance@v3
+      - uses: actions/attest-build-provenance@96278af6caaf10aea03fd8d33a09a777ca52d62f # v3.2.0
         id: provenance
+        # In a private repository, attestations need GitHub's Enterprise plan.
+        if: ${{ !github.event.repository.private }}
         with: { subject-path: 'dist/*' }
       - name: Publish
         env:
           GH_TOKEN: ${{ github.token }}
           BUNDLE: ${{ steps.provenance.outputs.bundle-path }}
         run: |
-          cp "$BUNDLE" dist/provenance.sigstore.json
+          [ -z "$BUNDLE" ] || cp "$BUNDLE" dist/provenance.sigstore.json
           gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --notes-file dist/INSTALL.md

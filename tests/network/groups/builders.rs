@@ -120,7 +120,8 @@ fn steps(workflow: &str) -> Vec<String> {
 fn second_of_two_workflow_runs_is_refused_by_git() {
     let club = Club::new(Host::nginx(""));
     found(&club);
-    let workflow = club.ok("alice -q group workflow --as ci | tee own.yml; actionlint own.yml");
+    let workflow =
+        club.ok("alice -q group workflow --as ci | tee own.yml; check_workflows own.yml");
     workflow.has(club.ok("cat link").text.trim());
     let [_, join, build, sign] = &steps(&workflow.text)[..] else { panic!("{}", workflow.text) };
     club.ok("cd $DEST/ci; git init -qb mirror; git config receive.denyCurrentBranch updateInstead
@@ -141,6 +142,38 @@ fn second_of_two_workflow_runs_is_refused_by_git() {
 
     let committed = repository().join(".github/workflows/builder.yml");
     let general =
-        club.ok("erin group workflow --compilers | tee general.yml; actionlint general.yml");
+        club.ok("erin group workflow --compilers | tee general.yml; check_workflows general.yml");
     assert_eq!(general.text, fs::read_to_string(committed).unwrap());
+}
+
+#[test]
+fn workflow_whose_key_a_cache_can_reach_is_refused() {
+    let club = Club::new(Host::nginx(""));
+    let cache = "{ uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae, with: { path: a, key: a } }";
+    let artifact = "{ uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 }";
+    let secret = "{ run: sign, env: { KEY: '${{ secrets.KEY }}' } }";
+    let write = |jobs: &[String]| {
+        let jobs = jobs.iter().map(|job| format!("  {job}, runs-on: ubuntu-24.04 }}\n"));
+        let text =
+            format!("on: workflow_dispatch\npermissions: {{}}\njobs:\n{}", String::from_iter(jobs));
+        club.sandbox.write("job.yml", text);
+    };
+    let cached = format!("first: {{ steps: [{cache}]");
+    write(&[cached.clone(), format!("second: {{ steps: [{secret}]")]);
+    club.ok("check_workflows job.yml");
+    for (second, fault) in [
+        (format!("steps: [{cache}, {secret}]"), "in `second` may restore a cache"),
+        (
+            format!("permissions: {{ contents: write }}, steps: [{cache}]"),
+            "in `second` may restore",
+        ),
+        (
+            format!("needs: first, permissions: {{ id-token: write }}, steps: [{artifact}]"),
+            "in `first` may",
+        ),
+        (format!("steps: [{artifact}, {secret}]"), "downloads an artifact"),
+    ] {
+        write(&[cached.clone(), format!("second: {{ {second}")]);
+        club.exits(1, "check_workflows job.yml").has(fault);
+    }
 }

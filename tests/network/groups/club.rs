@@ -86,9 +86,12 @@ impl Club {
     /// Runs a script, which ends at the first command that fails.
     #[track_caller]
     pub(crate) fn exits(&self, code: i32, script: &str) -> Said {
-        let output = self
-            .sandbox
-            .shell(&format!("{}\n{PEOPLE}exec 2>&1; set -e\n{script}", self.host.prelude));
+        let checker = repository().join(".ci/check-workflows");
+        let checks = format!("check_workflows() {{ {checker:?} \"$@\"; }}");
+        let output = self.sandbox.shell(&format!(
+            "{}\n{checks}\n{PEOPLE}exec 2>&1; set -e\n{script}",
+            self.host.prelude
+        ));
         assert_eq!(output.code, code, "{script}\n{}{}", output.out, output.err);
         Said { text: output.out }
     }

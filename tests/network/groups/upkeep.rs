@@ -27,7 +27,7 @@ fn founder_prepares_a_job() {
     let start =
         "alice group start club --packages set --mirror $URL/ci --ci $DEST/ci --install true";
     club.exits(1, start).has("--yes");
-    club.ok(&format!("{start} -y; actionlint $DEST/ci/.github/workflows/builder.yml"))
+    club.ok(&format!("{start} -y; check_workflows $DEST/ci/.github/workflows/builder.yml"))
         .has("ASSIZE_KEY");
     club.ok("alice -q --json group show | jq -r .data.link >link; join job1; join job2; job1 group build --as ci a
         job1 push $DEST/ci --key-file ci.key; mv $DEST/ci checkout");

@@ -93,15 +93,11 @@ impl Workflow {
             ),
         };
         let archives = self.archives.to_possible_value().unwrap_or_default();
-        let (sparse, sources) = match self.is_standalone {
-            true => ("\n          sparse-checkout: .github", "'source/.github/**'"),
-            false => ("", "'source/**', '!source/.git/**'"),
-        };
+        let sparse = if self.is_standalone { "\n          sparse-checkout: .github" } else { "" };
         let values = [
             ("@condition@", condition),
             ("@compilers@", if self.compilers { COMPILERS } else { "" }),
             ("@sparse@", sparse),
-            ("@sources@", sources),
             ("@archives@", archives.get_name()),
             // A JSON string is valid YAML.
             ("@member@", &json!(member).to_string()),

@@ -1,52 +1,39 @@
 # Makes this repository a builder of a group. `assize group workflow` has written this file.
 #
 # The branch `mirror` holds the builder's feed, and the secret ASSIZE_KEY its key. Two versions of
-# the feed void the key: never force-push the branch, and never upload the workspace.
+# the feed void the key: never force-push the branch, and never upload the workspace. Add no cache and
+# no artifact either: any job of the repository can write those, and would then get the key.
 name: builder
 on:
   schedule:
     - cron: '17 3 * * *'
   workflow_dispatch:
 concurrency: builder
-permissions:
-  contents: write
+permissions: {}
 env:
   LINK: @link@
   MEMBER: @member@
 jobs:
   build:@condition@
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write # for the branch `mirror`
+      pages: write # to request the build of its pages
     defaults:
       run:
         shell: bash
-    # Together, the time limits leave the last step room within a job's six hours.
+    # Together, the time limits leave the last steps room within a job's six hours.
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           path: source
           persist-credentials: false@sparse@
-      - uses: actions/cache/restore@v5
-        id: cached
-        with:
-          path: ~/.*/bin/assize
-          key: assize-${{ hashFiles(@sources@) }}
       - name: Install Assize
-        if: steps.cached.outputs.cache-hit != 'true'
         timeout-minutes: 40
         working-directory: source
         run: @install@
-      - uses: actions/cache/save@v5
-        if: steps.cached.outputs.cache-hit != 'true'
-        with:
-          path: ~/.*/bin/assize
-          key: ${{ steps.cached.outputs.cache-primary-key }}
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: { ref: mirror, path: mirror, persist-credentials: false }
-      # The machine code of the compilers.
-      - uses: actions/cache@v5
-        with:
-          path: ~/.cache/assize/modules
-          key: code-${{ steps.cached.outputs.cache-primary-key }}-${{ hashFiles('mirror/group/*') }}
       # The branch has the document too, in case the link's mirror is down.
       - name: Join
         id: join
@@ -57,10 +44,12 @@ jobs:
         env: { ASSIZE_LOGINS: '${{ secrets.ASSIZE_LOGINS }}' }
         run: assize group build --as "$MEMBER" --from mirror --for 4h
       # The votes and the new head are pushed even if a package has failed, or the job is cancelled.
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         if: ${{ always() && steps.join.outcome == 'success' }}
-        with: { ref: mirror, path: mirror }
+        # Only the steps that publish follow, and Git needs the token.
+        with: { ref: mirror, path: mirror, persist-credentials: true }
       - name: Sign and push
+        id: push
         if: ${{ always() && steps.join.outcome == 'success' }}
         working-directory: mirror
         env:
@@ -71,3 +60,8 @@ jobs:
           git add .
           git -c user.name=builder -c user.email=builder@example.org commit --allow-empty -qm votes
           git push -q || { sleep 10; git push -q; } || { sleep 60; git push -q; }
+      # GitHub does not promise to build pages after a push with the job's token.
+      - run: gh api --method POST "repos/$GITHUB_REPOSITORY/pages/builds"
+        if: ${{ always() && steps.push.outcome == 'success' && github.event.repository.has_pages }}
+        continue-on-error: true
+        env: { GH_TOKEN: '${{ github.token }}' }
