@@ -315,7 +315,8 @@ impl FetchError {
         match self {
             Self::Stalled { .. } | Self::Truncated { .. } => true,
             Self::Status { status, .. } => {
-                matches!(status, 408 | 425 | 429 | 500 | 502 | 503 | 504)
+                // 501, 505 and 511 say that the request itself can never succeed.
+                matches!(status, 408 | 425 | 429 | 500..=599) && !matches!(status, 501 | 505 | 511)
             }
             Self::Transport { source, .. } => is_transient(source),
             _ => false,
@@ -525,6 +526,7 @@ mod tests {
             source: Box::new(ureq::Error::Io(kind.into())),
         };
         assert!(status(503).is_transient() && status(429).is_transient());
+        assert!((520..=530).all(|code| status(code).is_transient()) && !status(501).is_transient());
         assert!(!status(404).is_transient() && !status(403).is_transient());
         assert!(io(std::io::ErrorKind::ConnectionRefused).is_transient());
         assert!(!io(std::io::ErrorKind::InvalidData).is_transient());

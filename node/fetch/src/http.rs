@@ -172,7 +172,7 @@ impl Client {
             retry::await_pause(&url, self.pause_timeout)?;
             let response = self.request(call, &url)?;
             match redirect(&url, &response)? {
-                Some(next) if call.method == Method::GET => url = next,
+                Some(next) if call.follows(response.status().as_u16()) => url = next,
                 _ => return self.forward_response(&url, response, sender),
             }
         }
@@ -378,6 +378,12 @@ impl Call {
             headers: Vec::new(),
             body: None,
         }
+    }
+
+    /// Returns `true` if a redirect with this status is followed. Only 307 and 308 keep the method.
+    /// The other methods go to buckets, whose signatures hold for one address.
+    fn follows(&self, status: u16) -> bool {
+        self.method == Method::GET || self.method == Method::POST && matches!(status, 307 | 308)
     }
 }
 

@@ -191,6 +191,34 @@ fn redirects_are_followed_up_to_limit() {
 }
 
 #[test]
+fn query_follows_only_redirects_that_keep_its_method() {
+    let server = serve(|_, request, out| {
+        match request.line.split(' ').nth(1).unwrap() {
+            "/moved" => write_response(out, "200 OK", "", b"")?,
+            path => {
+                write_response(out, &format!("{} Moved", &path[1..]), "location: /moved\r\n", b"")?
+            }
+        }
+        // This server does not read the body, so closing at once would reset the connection.
+        std::thread::sleep(Duration::from_secs(2));
+        Ok(())
+    });
+    let config = Config { private_hosts: vec![server.address.clone()], ..Config::default() };
+    let service = fetch::internal::service::Service::new(&config, &server.url("/")).unwrap();
+    let post = |status| service.post(&[status], &"query".into());
+    assert_eq!(
+        ["307", "308", "302", "303"].map(|status| post(status).is_ok()),
+        [true, true, false, false]
+    );
+    let mut moved = server.requests();
+    moved.retain(|request| request.line.starts_with("POST /moved"));
+    assert_eq!(
+        Vec::from_iter(moved.iter().map(|request| &request.headers["content-length"])),
+        ["7"; 2]
+    );
+}
+
+#[test]
 fn stalled_server_is_abandoned() {
     let drip = serve(|_, _, out| {
         write!(out, "HTTP/1.1 200 OK\r\ncontent-length: 1000\r\n\r\n")?;
