@@ -29,7 +29,7 @@ pub use crate::{
         votes::judging::needs_own_vote,
     },
 };
-pub use local::internal::records::Records;
+pub use local::internal::{records::Records, staging::Staging};
 
 /// Exports the public items of private modules under the modules' names.
 macro_rules! export {

@@ -6,6 +6,7 @@ use std::{
     path::Path,
 };
 
+use node::internal::Staging;
 use platform::files::{Readers, temporary_in};
 
 use crate::{
@@ -48,9 +49,8 @@ fn write_for<T>(
         CliError::new(Code::Failed, format!("cannot write `{}`: {error}", path.display()))
             .hint("choose a file in an existing directory, on a disk with free space")
     };
-    let directory =
-        path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let file = temporary_in(directory, readers).map_err(cannot)?;
+    let staging = Staging::beside(path).map_err(cannot)?;
+    let file = temporary_in(staging.path(), readers).map_err(cannot)?;
     let mut writer = io::BufWriter::with_capacity(1 << 20, file);
     let result = content(&mut writer)?;
     let file = writer.into_inner().map_err(|error| cannot(error.into_error()))?;

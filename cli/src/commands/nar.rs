@@ -8,6 +8,7 @@ use std::{
     process::ExitCode,
 };
 
+use node::internal::Staging;
 use protocol::{
     id::NarHash,
     nar::{Index, Node, NodeId},
@@ -96,9 +97,21 @@ impl NarCommand {
 fn restore(context: &Context, archive: &Path, to: &Path) -> Result<(), CliError> {
     let bytes = Bytes::read(archive)?;
     let index = bytes.index()?;
-    let stats = store::unpack(bytes.as_slice(), &index, to).map_err(|error| {
-        CliError::from_error(Code::Failed, &error).hint("choose a path that does not exist yet")
-    })?;
+    let refused = |error: &(dyn std::error::Error + 'static)| {
+        CliError::from_error(Code::Failed, error).hint("choose a path that does not exist yet")
+    };
+    let unpack = |to: &Path| store::unpack(bytes.as_slice(), &index, to);
+    let is_free = to.components().as_path().symlink_metadata().is_err()
+        && !to.as_os_str().as_encoded_bytes().ends_with(b"/.");
+    let stats = match is_free.then(|| Staging::beside(to)) {
+        Some(Ok(staging)) => {
+            let stats = unpack(&staging.content()).map_err(|error| refused(&error))?;
+            staging.replace(to.components().as_path()).map_err(|error| refused(&error))?;
+            stats
+        }
+        // The attempt names what is wrong with the path.
+        _ => unpack(to).map_err(|error| refused(&error))?,
+    };
     if context.json {
         let data = json!({
             "path": to.display().to_string(),

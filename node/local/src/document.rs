@@ -8,6 +8,9 @@ use std::{
 };
 
 use platform::files::{Readers, temporary_in};
+use tempfile::NamedTempFile;
+
+use crate::staging::Staging;
 
 /// Reads a text file of at most `limit` bytes. Returns `None` if there is no such file.
 pub fn read(path: &Path, limit: u64) -> io::Result<Option<String>> {
@@ -46,19 +49,19 @@ pub fn change<T, E>(
 
 /// Replaces a file atomically and durably. Only its owner can read the new file.
 pub fn write(path: &Path, content: &[u8]) -> io::Result<()> {
-    write_for(path, content, Readers::Owner)
+    let directory = path.parent().unwrap_or(Path::new("/"));
+    write_through(temporary_in(directory, Readers::Owner)?, path, content)
 }
 
 /// Like [`write`], but for a file in a project, which keeps its permissions.
 pub fn write_source(path: &Path, text: &str) -> io::Result<()> {
-    write_for(path, text.as_bytes(), Readers::Like(path))
+    let staging = Staging::beside(path)?;
+    write_through(temporary_in(staging.path(), Readers::Like(path))?, path, text.as_bytes())
 }
 
-fn write_for(path: &Path, content: &[u8], readers: Readers<'_>) -> io::Result<()> {
-    let dir = path.parent().unwrap_or(Path::new("/"));
-    let mut file = temporary_in(dir, readers)?;
+fn write_through(mut file: NamedTempFile, path: &Path, content: &[u8]) -> io::Result<()> {
     file.write_all(content)?;
     file.as_file().sync_all()?;
     platform::files::replace(file, path)?;
-    platform::files::sync_directory(dir)
+    platform::files::sync_directory(path.parent().unwrap_or(Path::new("/")))
 }

@@ -3,3 +3,7 @@
 pub mod records {
     pub use crate::records::*;
 }
+
+pub mod staging {
+    pub use crate::staging::*;
+}

@@ -10,5 +10,6 @@ pub mod internal;
 pub mod originals;
 mod records;
 pub mod source;
+mod staging;
 pub mod tree;
 pub mod verified;

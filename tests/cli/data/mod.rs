@@ -2,6 +2,7 @@
 //! public by accident.
 
 mod disks;
+mod kills;
 mod newer;
 mod older;
 mod surprises;

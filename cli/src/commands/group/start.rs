@@ -105,10 +105,8 @@ impl Start {
         if let Some((directory, install)) = job {
             let workflows = directory.join(".github/workflows");
             fs::create_dir_all(&workflows)?;
-            fs::write(
-                workflows.join("builder.yml"),
-                Workflow::standalone(job_name(), install).text(&silent)?,
-            )?;
+            let text = Workflow::standalone(job_name(), install).text(&silent)?;
+            node::document::write_source(&workflows.join("builder.yml"), &text)?;
             Push::to(directory.clone()).write(&silent)?;
         }
         let Some(place) = place else {

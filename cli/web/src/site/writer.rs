@@ -10,6 +10,8 @@ use std::{
 
 use flate2::{Compression, write::GzEncoder};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use node::internal::Staging;
+use platform::files;
 use protocol::{action::Action, id::NarHash};
 use report::{
     Context,
@@ -32,6 +34,7 @@ const INDEX_BYTES_MAX: u64 = 64 << 20;
 pub struct Writer<'w> {
     directory: &'w Path,
     written: BTreeSet<String>,
+    staging: Staging,
 }
 
 impl<'w> Writer<'w> {
@@ -54,28 +57,25 @@ impl<'w> Writer<'w> {
     }
 
     pub fn new(directory: &'w Path) -> Result<Self, CliError> {
-        let mut writer = Self { directory, written: BTreeSet::new() };
+        let marker = directory.join(MARKER);
         // The marker comes first, so that an interrupted run can be repeated.
-        if !directory.join(MARKER).exists() {
-            writer.write(MARKER, b"")?;
-        }
-        Ok(writer)
+        let staging = fs::create_dir_all(directory)
+            .and_then(|()| fs::File::options().create(true).append(true).open(&marker))
+            .and_then(|_| Staging::beside(&marker))
+            .map_err(|error| cannot_write(&marker, &error))?;
+        Ok(Self { directory, written: BTreeSet::new(), staging })
     }
 
     /// Replaces a file atomically, because a server may be reading it.
     pub fn write(&mut self, path: &str, content: &[u8]) -> Result<(), CliError> {
         let target = self.directory.join(path);
         let write = || {
-            let parent = target.parent().unwrap_or(self.directory);
-            fs::create_dir_all(parent)?;
-            let mut file =
-                platform::files::temporary_in(parent, platform::files::Readers::Default)?;
+            fs::create_dir_all(target.parent().unwrap_or(self.directory))?;
+            let mut file = files::temporary_in(self.staging.path(), files::Readers::Default)?;
             file.write_all(content)?;
-            platform::files::replace(file, &target)
+            files::replace(file, &target)
         };
-        write().map_err(|error| {
-            CliError::new(Code::Failed, format!("cannot write `{}`: {error}", target.display()))
-        })?;
+        write().map_err(|error| cannot_write(&target, &error))?;
         self.written.insert(path.into());
         Ok(())
     }
@@ -159,4 +159,8 @@ impl<'w> Writer<'w> {
         let list: String = self.written.iter().flat_map(|path| [path, "\n"]).collect();
         self.write(MARKER, list.as_bytes()).map(|()| bytes)
     }
+}
+
+fn cannot_write(path: &Path, error: &io::Error) -> CliError {
+    CliError::new(Code::Failed, format!("cannot write `{}`: {error}", path.display()))
 }

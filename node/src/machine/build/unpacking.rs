@@ -1,17 +1,26 @@
 //! Unpacks outputs to a path of the user's.
 //!
 //! The store remembers the hash of what it has written to each path. Only that is ever replaced, so
-//! a file that was added or edited there is never lost.
+//! a file that was added or edited there is never lost. No rename can change both the path and its
+//! record, so the store notes the new hash beforehand, and accepts either.
 
 use std::{
-    fs, io,
+    fs::{self, File},
+    io,
     path::{Path, PathBuf},
 };
 
+use local::{
+    document,
+    internal::staging::{self, Staging},
+};
 use platform::{files::rename, paths::Real as _};
 use store::Store;
 
 use crate::machine::RequestedOutput;
+
+/// The directory of the records in a store.
+const RECORDS: &str = "delivered";
 
 #[derive(Debug, thiserror::Error)]
 pub enum DeliveryError {
@@ -23,17 +32,46 @@ pub enum DeliveryError {
     Io(PathBuf, #[source] io::Error),
 }
 
-/// Returns the directory that contains `to`, and the path of `to` in it.
-fn split(to: &Path) -> io::Result<(PathBuf, PathBuf)> {
-    let parent = Path::new(".").join(to.parent().unwrap_or(to)).real()?;
-    let whole = parent.join(to.file_name().ok_or(io::ErrorKind::InvalidFilename)?);
-    Ok((parent, whole))
+/// The files with the hashes of what belongs at a path.
+struct Record {
+    written: PathBuf,
+    /// Exists from just before a delivery until just after it.
+    expected: PathBuf,
 }
 
-/// Returns the file with the hash of what was written to `to`.
-fn record(home: &Path, to: &Path) -> io::Result<PathBuf> {
-    let name = blake3::hash(split(to)?.1.as_os_str().as_encoded_bytes());
-    Ok(home.join("delivered").join(name.to_hex().as_str()))
+impl Record {
+    fn new(home: &Path, to: &Path) -> io::Result<Self> {
+        let name = blake3::hash(whole_path(to)?.as_os_str().as_encoded_bytes());
+        let written = home.join(RECORDS).join(name.to_hex().as_str());
+        Ok(Self { expected: written.with_extension("new"), written })
+    }
+
+    /// Returns the file that describes `to`, or `None` if that path is free.
+    fn find(&self, to: &Path) -> Result<Option<&Path>, DeliveryError> {
+        if to.symlink_metadata().is_err() {
+            return Ok(None);
+        }
+        let files = [&self.written, &self.expected];
+        let known = files.map(|file| fs::read_to_string(file).ok());
+        if known.iter().all(Option::is_none) {
+            return Err(DeliveryError::Foreign(to.into()));
+        }
+        let current = hash(to).ok();
+        let found = known.iter().position(|known| known.is_some() && *known == current);
+        found.map(|at| Some(files[at].as_path())).ok_or_else(|| DeliveryError::Changed(to.into()))
+    }
+}
+
+/// Returns the path with the real name of its parent.
+fn whole_path(to: &Path) -> io::Result<PathBuf> {
+    let parent = Path::new(".").join(to.parent().unwrap_or(to)).real()?;
+    Ok(parent.join(to.file_name().ok_or(io::ErrorKind::InvalidFilename)?))
+}
+
+/// Waits until no other command of this store delivers anything.
+fn take_turn(home: &Path) -> io::Result<File> {
+    fs::create_dir_all(home.join(RECORDS))?;
+    platform::locks::create_and_hold(&home.join(RECORDS).join("lock"))
 }
 
 fn hash(path: &Path) -> io::Result<String> {
@@ -46,36 +84,34 @@ fn hash(path: &Path) -> io::Result<String> {
 pub fn check(home: &Path, to: &Path) -> Result<(), DeliveryError> {
     // A final slash would hide a symlink.
     let to = to.components().as_path();
+    // The leftovers of a killed command must not become sources of the build.
+    staging::remove_abandoned(to);
     if to.symlink_metadata().is_err() {
         return Ok(());
     }
-    match record(home, to).and_then(fs::read_to_string) {
-        Ok(written) if hash(to).is_ok_and(|current| current == written) => Ok(()),
-        Ok(_) => Err(DeliveryError::Changed(to.into())),
-        Err(_) => Err(DeliveryError::Foreign(to.into())),
-    }
+    let record = Record::new(home, to).map_err(|_| DeliveryError::Foreign(to.into()))?;
+    let _turn = home.join(RECORDS).exists().then(|| take_turn(home));
+    record.find(to).map(drop)
 }
 
 /// Unpacks a single output to `to`, and several into a subdirectory each.
 pub fn deliver(store: &Store, outputs: &[RequestedOutput], to: &Path) -> Result<(), DeliveryError> {
+    let to = to.components().as_path();
     let failed = |error| DeliveryError::Io(to.into(), error);
     to.parent().map_or(Ok(()), fs::create_dir_all).map_err(failed)?;
-    let (parent, whole) = split(to).map_err(failed)?;
-    let scratch = tempfile::Builder::new().prefix(".assize-").tempdir_in(parent).map_err(failed)?;
-    let [new, old] = ["new", "old"].map(|name| scratch.path().join(name));
+    let record = Record::new(store.home(), to).map_err(failed)?;
+    let staging = Staging::beside(to).map_err(failed)?;
+    let new = staging.content();
     let written = unpack(store, outputs, &new).and_then(|()| hash(&new)).map_err(failed)?;
+    let _turn = take_turn(store.home()).map_err(failed)?;
     // The path may have changed during the build.
-    check(store.home(), to)?;
-    let swap = || {
-        if whole.symlink_metadata().is_ok() {
-            rename(&whole, &old)?;
-        }
-        rename(&new, &whole).inspect_err(|_| _ = rename(&old, &whole))?;
-        let record = record(store.home(), &whole)?;
-        fs::create_dir_all(record.with_file_name(""))?;
-        fs::write(record, written)
-    };
-    swap().map_err(failed)
+    if record.find(to)? == Some(&record.expected) {
+        rename(&record.expected, &record.written).map_err(failed)?;
+    }
+    document::write(&record.expected, written.as_bytes())
+        .and_then(|()| staging.replace(to))
+        .and_then(|()| rename(&record.expected, &record.written))
+        .map_err(failed)
 }
 
 fn unpack(store: &Store, outputs: &[RequestedOutput], to: &Path) -> io::Result<()> {

@@ -22,6 +22,12 @@ pub use std::{fs::read_link as read_pointer, os::unix::fs::symlink as create_poi
 /// Replaces atomically. On Windows, waits some seconds for a file that [`is_busy`].
 pub use std::fs::rename;
 
+/// Swaps two existing paths at once. Some file systems cannot do that, such as NFS.
+pub fn exchange(one: &Path, other: &Path) -> io::Result<()> {
+    use rustix::fs::{CWD, RenameFlags, renameat_with};
+    Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)
+}
+
 /// The smallest difference between two modification times, in nanoseconds.
 pub const TIME_STEP: u64 = 1;
 

@@ -150,6 +150,11 @@ pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     }
 }
 
+/// Windows cannot swap two paths at once.
+pub fn exchange(_: &Path, _: &Path) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// Ordinary users cannot create symlinks.
 pub fn create_pointer(target: &Path, path: &Path) -> io::Result<()> {
     let mut file = File::create_new(path)?;
