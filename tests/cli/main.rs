@@ -10,6 +10,7 @@ mod hostile;
 mod inputs;
 mod install;
 mod intoto;
+mod limits;
 mod listening;
 mod locks;
 mod sets;

@@ -144,6 +144,7 @@ impl Token {
             Self::Output(node, output) => {
                 format!("the output `{output}` of `{}`", node.display_name())
             }
+            Self::Source(source) if source.path.as_os_str().is_empty() => "the source `.`".into(),
             Self::Source(source) => format!("the source `{}`", source.path.display()),
         }
     }

@@ -195,7 +195,7 @@ fn missing_attributes_are_reported_with_hints() {
     Project::with_build_file("{ a: { b: 1 } }")
         .fails("", "build.jsonnet: `.` is an object that contains no derivations");
     Project::with_build_file("assize.source('.')")
-        .fails("", "build.jsonnet: `.` is the source ``, not a derivation");
+        .fails("", "build.jsonnet: `.` is the source `.`, not a derivation");
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn converting_a_handle_to_a_string_fails() {
         ("a", "the derivation `d`"),
         ("b", "the output `dev` of `d`"),
         ("c", "the derivation `d`"),
-        ("e", "the source ``"),
+        ("e", "the source `.`"),
         ("f", "the derivation `d`"),
         ("g", "the derivation `d`"),
         ("i", "the derivation `d`"),
