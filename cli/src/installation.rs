@@ -6,7 +6,6 @@ use node::{
     machine::{BuildOptions, InstallPlan},
     profile::Switch,
 };
-use platform::paths::Real as _;
 use protocol::name::Name;
 use report::{Context, exit::CliError, installed::short, output};
 use serde_json::json;
@@ -38,37 +37,6 @@ impl InstallArgs {
                 format!("rely on the build of its author alone, {}", author.key)
             });
             self.ask(context, name, authors.chain(new.iter().map(ToString::to_string)).collect())?;
-        }
-        Ok(self.building.options())
-    }
-
-    /// Like [`InstallArgs::approve`], but remembers the answers for each project.
-    pub(crate) fn approve_once(
-        &self,
-        context: &Context,
-        plan: &InstallPlan,
-    ) -> Result<BuildOptions, CliError> {
-        let profile = context.machine.profile()?;
-        for ((name, new), from) in
-            plan.commands().zip(plan.selections()).filter(|((_, new), _)| !new.is_empty())
-        {
-            // The directory of a set changes with each of its versions.
-            let own =
-                from.file.as_deref().filter(|file| !context.machine.cache().has_tree_with(file));
-            let project = own.unwrap_or(context.machine.home()).real()?;
-            let approved = profile.approved(&project)?;
-            let record = |permission: &dyn std::fmt::Display| {
-                format!("in a shell, {:?} may {permission}", from.attribute)
-            };
-            self.ask(
-                context,
-                name,
-                new.iter()
-                    .filter(|permission| !approved.contains(&record(permission)))
-                    .map(ToString::to_string)
-                    .collect(),
-            )?;
-            profile.approve(&project, new.iter().map(|permission| record(permission)).collect())?;
         }
         Ok(self.building.options())
     }

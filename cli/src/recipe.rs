@@ -7,11 +7,13 @@ use report::exit::{CliError, Code};
 
 pub(crate) fn run(recipe: &Recipe) -> Result<(), CliError> {
     std::fs::create_dir_all(&recipe.work)?;
-    let _turn = platform::locks::hold(&recipe.work.with_file_name(""))?;
+    let directory = recipe.work.with_file_name("");
+    let _turn = platform::locks::hold(&directory)?;
+    node::fetch::internal::keep_default_toolchain(&directory).map_err(io::Error::other)?;
     let status = Command::new("bash")
         .args([&recipe.script, &recipe.work])
         // rustup would run the toolchain that a file in a foreign checkout names.
-        .current_dir(recipe.work.with_file_name(""))
+        .current_dir(&directory)
         .env("ASSIZE", &recipe.paths.executable)
         .env("ASSIZE_HOME", &recipe.paths.home)
         .stdout(io::stderr())

@@ -111,11 +111,15 @@ impl Frontend for Terminal {
             }
             Event::Trace(line) => format!("{} {}", Style::Dim.paint("trace:"), output::plain(line)),
             Event::ShadowsRelease(name) => {
-                format!("using `{name}` from `./{BUILD_FILE}`; for the release, add `--builtin`")
+                return self.insist(format!(
+                    "using `{name}` from `./{BUILD_FILE}`; for the release, add `--builtin`"
+                ));
             }
-            Event::ShadowsBuiltin(name) => format!(
-                "using `{name}` from `./{BUILD_FILE}`; for the built-in `{name}`, add `--builtin`"
-            ),
+            Event::ShadowsBuiltin(name) => {
+                return self.insist(format!(
+                    "using `{name}` from `./{BUILD_FILE}`; for the built-in `{name}`, add `--builtin`"
+                ));
+            }
             Event::Omitted(paths) => report::network::omitted(paths),
             Event::Unpacked(notice) => format!("note: {}", output::plain(notice)),
             Event::DownloadingSet(name) => format!("downloading the package set `{name}`"),
@@ -172,6 +176,7 @@ impl Console for Terminal {
             match weight {
                 Weight::Note => self.tell(&text),
                 Weight::Warning => self.warn_once(text),
+                Weight::Substitution => self.insist(text),
                 Weight::Doubt(action) => self.doubt_once(action, text),
             }
         }
@@ -212,11 +217,15 @@ impl Console for Terminal {
 }
 
 impl Terminal {
-    /// Even `--quiet` does not hide this warning.
+    /// Prints a warning that even `--quiet` does not hide.
+    fn insist(&self, text: String) {
+        Self { quiet: false, ..*self }.warn_once(text);
+    }
+
     fn doubt_once(&self, action: ActionId, text: String) {
         static TOLD: Mutex<BTreeSet<ActionId>> = Mutex::new(BTreeSet::new());
         if TOLD.lock().is_ok_and(|mut told| told.insert(action)) {
-            Self { quiet: false, ..*self }.warn_once(text);
+            self.insist(text);
         }
     }
 
@@ -255,8 +264,14 @@ impl Terminal {
             let records = output::count(unknown.len(), "record");
             self.tell(&format!("the journal has {records} of a newer version, which this version keeps but cannot use"));
         }
+        // On a full disk, each opening of the store rebuilds the index.
+        static INDEX_TOLD: Once = Once::new();
         for notice in others {
-            self.tell(&format!("{}: {notice}", Style::Busy.paint("repaired")));
+            let tell = || self.tell(&format!("{}: {notice}", Style::Busy.paint("repaired")));
+            match notice {
+                store::Notice::IndexRebuilt { .. } => INDEX_TOLD.call_once(tell),
+                _ => tell(),
+            }
         }
     }
 

@@ -44,6 +44,7 @@ export! {
     cargo_init from crate::machine::project;
     catalogue from crate::machine::inspect;
     compiler_recipes from crate::machine::build;
+    consent from crate::machine::install;
     exports from crate::machine::inspect;
     failed_inputs from crate::machine::inspect;
     listings from crate::machine::votes;
@@ -52,6 +53,7 @@ export! {
     namesakes from crate::machine::inspect;
     outdated_pins from crate::machine::install;
     packages from crate::machine::votes;
+    pin_changes from crate::machine::install;
     pinning from crate::machine::install;
     producers from crate::machine::votes;
     pushing from crate::machine::group;

@@ -14,6 +14,8 @@ pub struct Message {
 pub enum Weight {
     Note,
     Warning,
+    /// A name means another program than usual.
+    Substitution,
     /// The output of this action may be the wrong one.
     Doubt(ActionId),
 }
@@ -46,6 +48,18 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::UsingProjectAbove { attribute, file } => {
             note(format!("using `{attribute}` from `{}`", file.display()))
         }
+        Notice::ShadowsSet { attribute, file } => Message {
+            weight: Weight::Substitution,
+            text: format!(
+                "using `{attribute}` from `{}`; for the built-in `{attribute}`, add `--builtin`",
+                file.display()
+            ),
+        },
+        Notice::DistantProject(file) => warning(format!(
+            "ignoring `{}`, which is in your home directory or outside this checkout; \
+             to use it, name it with `-f`",
+            file.display()
+        )),
         Notice::BrokenProjectAbove { file, cause } => {
             warning(format!("ignoring `{}`: {cause}", file.display()))
         }

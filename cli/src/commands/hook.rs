@@ -3,19 +3,24 @@
 //! The shell only assigns the answers to variables, so no text from a checkout is ever evaluated.
 
 use std::{
-    env, io,
-    path::{Path, PathBuf},
+    env,
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    io,
+    path::Path,
     process::ExitCode,
 };
 
 use node::{
+    Machine,
     internal::{
+        pin_changes::{self, Commands},
         pinning::{self, Changes},
+        set_updates::{ChangeKind, PackageChange},
         tools::{Stored, Tools},
     },
     machine::BuildOptions,
     run::internal::projects,
-    shell::{find_command, quote, search_path},
+    shell::{find_command, search_path},
 };
 use protocol::plain::escape_line;
 use report::{Context, exit::CliError, internal::updates::package, output};
@@ -51,6 +56,8 @@ impl Hook {
         // The name on the PATH outlasts an upgrade by a package manager.
         let own = find_command("assize").filter(|path| path.is_absolute());
         let own = own.as_ref().unwrap_or(&context.machine.paths().executable).to_string_lossy();
+        // `shell::quote` follows PowerShell on Windows.
+        let quote = |word: &str| format!("'{}'", word.replace('\'', r"'\''"));
         let script = match self.shell {
             Shell::Fish => include_str!("hook/fish.fish")
                 .replace("@assize@", &quote(&own.replace('\\', r"\\"))),
@@ -63,59 +70,81 @@ impl Hook {
     }
 }
 
-/// Answers the shell at a prompt: prints the state of the tools, and then the PATH if it changes.
-/// `seen` is the state at the previous prompt.
+/// Answers the shell at a prompt: prints a line that stands for the pins and the directory, and then
+/// the PATH if it changes. `seen` is that line at the previous prompt.
 fn step(context: &Context, seen: &str) -> Result<(), CliError> {
+    let machine = &context.machine;
+    let (seen_pins, seen_place) = seen.split_once(' ').unwrap_or((seen, ""));
     let found = Tools::find().transpose();
-    let state = match &found {
+    let pins = match &found {
         None => "none".into(),
         Some(Err(_)) => "invalid".into(),
         Some(Ok(tools)) => tools.generation(),
     };
+    let place = BuildHasherDefault::<DefaultHasher>::new().hash_one(env::current_dir().ok());
+    let place = place.to_string();
     // This comes first, so that a failed or interrupted download is not repeated at each prompt.
-    output::say(&state)?;
-    let top = found.iter().flatten().next().map(|tools| tools.directory.clone());
+    output::say(&format!("{pins} {place}"))?;
+    let (is_new, has_moved) = (pins != seen_pins, place != seen_place);
+
     let is_unpinned = found.is_none();
-    let bin = match found {
-        Some(Ok(tools)) if let Some(bin) = pinning::active(&context.machine, &tools) => Some(bin),
-        Some(tools) if state != seen => catch_up(context, tools).unwrap_or_else(|error| {
+    let tools = match found {
+        Some(Ok(tools)) if pinning::active(machine, &tools).is_some() => Some(tools),
+        Some(tools) if is_new => catch_up(context, tools).unwrap_or_else(|error| {
             error.detail("the project's tools are not on your PATH").report(false);
             None
         }),
         _ => None,
     };
-    let old = search_path();
+    let bin = tools.as_ref().and_then(|tools| pinning::active(machine, tools));
     let (active, others): (Vec<_>, Vec<_>) =
-        old.into_iter().partition(|directory| projects::is_bin(directory));
-    if bin.is_some() || is_unpinned {
-        active.iter().for_each(|old| tell_lost(context, old, bin.as_deref(), top.as_deref()));
+        search_path().into_iter().partition(|directory| projects::is_bin(directory));
+    let is_changed = active != bin.as_slice();
+
+    let new = || bin.as_ref().and_then(|bin| Commands::read(machine, bin)).unwrap_or_default();
+    let old = active.first().filter(|old| Some(*old) != bin.as_ref());
+    let old = old.and_then(|old| outdated(machine, old, tools.as_ref().filter(|_| has_moved)));
+    // Another shell may have taken the news, so this one compares with its own PATH.
+    let own = old.map(|old| match new() {
+        new if pin_changes::is_requested(machine, &new) => Vec::new(),
+        new => old.changes(&new),
+    });
+    let is_settled = is_unpinned || tools.is_some();
+    let news = (is_settled && (is_new || has_moved || is_changed))
+        .then(|| pin_changes::take(machine, tools.as_ref(), |_, _| false));
+    for command in own.or(news).unwrap_or_default() {
+        let inactive = || escape_line(&format!("the pinned `{}` has left your PATH", command.name));
+        let text = if is_settled { describe(&command) } else { inactive() };
+        context.tell(&format!("assize: {text}"));
     }
+
     // A shell's settings may have put other directories before an inherited entry.
-    if active != bin.as_slice() || bin.is_some() && state != seen {
+    if is_changed || bin.is_some() && is_new {
         let path = env::join_paths(bin.into_iter().chain(others)).map_err(io::Error::other)?;
         output::raw(path.as_encoded_bytes())?;
     }
     Ok(())
 }
 
-/// Names the commands that leave the PATH although the user stays in their project. Any program can
-/// change the pins, and a native command of the same name would then run without a sandbox.
-fn tell_lost(context: &Context, old: &Path, new: Option<&Path>, top: Option<&Path>) {
-    let Some(here) = env::current_dir().ok().filter(|_| Some(old) != new) else { return };
-    let mut inside =
-        here.ancestors().take_while(|above| top.is_none_or(|top| above.starts_with(top)));
-    if !inside.any(|directory| projects::is_bin_of(old, directory)) {
-        return;
-    }
-    let commands = old.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name());
-    for command in commands.filter(|command| new.is_none_or(|new| !new.join(command).exists())) {
-        let text = format!("assize: `{}` is no longer pinned here", command.display());
-        context.tell(&escape_line(&text));
+/// Returns the commands in a directory that leaves the PATH, unless the user has left their project.
+/// `entered` has the tools of the current directory, if the user has just come there.
+fn outdated(machine: &Machine, bin: &Path, entered: Option<&Tools>) -> Option<Commands> {
+    let project = pin_changes::enclosing_project(bin)?;
+    let is_inner =
+        |tools: &Tools| tools.directory != project && tools.directory.starts_with(&project);
+    Commands::read(machine, bin).filter(|_| !entered.is_some_and(is_inner))
+}
+
+/// Says what has become of a pinned command.
+pub(super) fn describe(command: &PackageChange) -> String {
+    match command.change {
+        ChangeKind::Removed => escape_line(&format!("`{}` is no longer pinned here", command.name)),
+        _ => format!("changed {}", package(command)),
     }
 }
 
 /// Gets changed tools, if the user has approved the project and it asks for nothing new.
-fn catch_up(context: &Context, tools: io::Result<Tools>) -> Result<Option<PathBuf>, CliError> {
+fn catch_up(context: &Context, tools: io::Result<Tools>) -> Result<Option<Tools>, CliError> {
     let tools = tools?;
     let call = context.call();
     // A merge that has begun in the meantime is not for the hook to finish.
@@ -124,12 +153,7 @@ fn catch_up(context: &Context, tools: io::Result<Tools>) -> Result<Option<PathBu
     if stored.is_some() && pinning::is_trusted(&call, &tools)? {
         let plan = pinning::plan(&call, stored, &Changes::default())?;
         if plan.requests.is_empty() {
-            let applied = pinning::apply(&call, plan, &BuildOptions::default())?;
-            applied
-                .moved
-                .iter()
-                .for_each(|tool| context.tell(&format!("assize: {}", package(tool))));
-            return Ok(pinning::active(&context.machine, &applied.tools));
+            return Ok(Some(pinning::apply(&call, plan, &BuildOptions::default())?.tools));
         }
     }
     context.tell(&escape_line(&format!(

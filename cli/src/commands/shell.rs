@@ -12,6 +12,7 @@ use std::{
 use node::{
     eval::Mode,
     internal::{
+        consent::Consent,
         pinning::{self, Changes},
         tools::Stored,
     },
@@ -23,11 +24,13 @@ use report::{
     exit::{CliError, Code},
 };
 
+use super::tools;
 use crate::{args::ProjectArgs, installation::InstallArgs};
 
 /// Start a shell with programs on its PATH, without installing them
 ///
-/// The programs have the same access as installed ones. The shell itself is not restricted.
+/// Asks for new commands and their access as `assize use` does. The programs have the same access as
+/// installed ones. The shell itself is not restricted.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize shell lua", "assize shell lua -- lua -v"))]
 pub(crate) struct Shell {
@@ -49,9 +52,12 @@ pub(crate) struct Shell {
 
 impl Shell {
     pub(crate) fn run(mut self, context: &Context) -> Result<ExitCode, CliError> {
+        let typed = self.attributes.clone();
         let pinned = self.take_pinned(context)?;
-        let (lent, held) =
-            (!self.attributes.is_empty()).then(|| self.prepare(context)).transpose()?.unzip();
+        let (lent, held) = (!self.attributes.is_empty())
+            .then(|| self.prepare(context, &typed))
+            .transpose()?
+            .unzip();
         let bins = Vec::from_iter(lent.into_iter().chain(pinned));
         let path =
             env::join_paths(bins.iter().cloned().chain(search_path())).map_err(io::Error::other)?;
@@ -72,6 +78,9 @@ impl Shell {
         let project = self.project.get();
         let is_default = self.attributes.is_empty();
         let stored = if project.is_named() { None } else { Stored::find()? };
+        if stored.is_none() && !project.is_named() {
+            tools::tell_changes(context, None, &Changes::default());
+        }
         let tools = stored.clone().map(Stored::into_tools).transpose()?;
         let tools = tools.filter(|tools| {
             is_default || self.attributes.iter().any(|name| tools.tools.contains_key(name))
@@ -89,10 +98,10 @@ impl Shell {
         let Some(tools) = tools else { return Ok(None) };
         self.attributes.retain(|attribute| !tools.tools.contains_key(attribute));
         let Some(bin) = pinning::active(machine, &tools) else {
-            let (_, bin) =
-                super::tools::get(context, stored, &Changes::default(), &self.installing)?;
+            let (_, bin) = tools::get(context, stored, &Changes::default(), &self.installing)?;
             return Ok(Some(bin));
         };
+        tools::tell_changes(context, Some(&tools), &Changes::default());
         pinning::check_dissent(
             &call,
             machine.profile()?.read(&tools.generation())?.programs.values(),
@@ -101,7 +110,7 @@ impl Shell {
     }
 
     /// Creates the commands. Closes the store before returning.
-    fn prepare(&self, context: &Context) -> Result<(PathBuf, File), CliError> {
+    fn prepare(&self, context: &Context, typed: &[String]) -> Result<(PathBuf, File), CliError> {
         let mut plan = InstallPlan::default();
         let call = context.call();
         for attribute in &self.attributes {
@@ -114,8 +123,10 @@ impl Shell {
             })?;
         }
         let names: Vec<_> = plan.commands().map(|(name, _)| name.to_string()).collect();
-        let options = self.installing.approve_once(context, &plan)?;
-        let lent = call.lend(plan, &options)?;
+        let consent = Consent::for_shell(&call, &self.project.get(), &plan, typed)?;
+        tools::ask(context, &self.installing, &consent.questions(&context.machine)?)?;
+        let lent = call.lend(plan, &self.installing.building.options())?;
+        consent.grant(&context.machine)?;
         context.tell(&format!("added to the PATH: {}", names.join(", ")));
         Ok(lent)
     }

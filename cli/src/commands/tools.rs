@@ -1,11 +1,12 @@
 //! `assize use`: pins the tools of a project, and gets those that it has pinned.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{collections::BTreeSet, path::PathBuf, process::ExitCode};
 
 use node::{
     internal::{
+        pin_changes,
         pinning::{self, Applied, Changes},
-        tools::{FILE, Stored},
+        tools::{FILE, Stored, Tools},
         updates,
     },
     mirror::internal::Invitation,
@@ -58,19 +59,22 @@ pub(crate) struct Use {
 impl Use {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let changes = Changes { add: self.add, remove: self.remove, update: self.update };
+        if self.forget
+            && let projects @ [_, ..] = &pinning::nearest_projects()[..]
+        {
+            projects.iter().try_for_each(|project| pinning::forget(&context.machine, project))?;
+            context.tell("the project's tools are no longer active");
+            return Ok(ExitCode::SUCCESS);
+        }
         let old = pinning::find(&changes)?;
         match &old {
             None if changes.add.is_empty() => {
+                tell_changes(context, None, &changes);
                 return Err(CliError::new(
                     Code::NotFound,
                     format!("there is no `{FILE}` in this directory or above it"),
                 )
                 .hint("name the tools to pin, as in `assize use jq`"));
-            }
-            Some(old) if self.forget => {
-                pinning::forget(&context.machine, &old.tools.directory)?;
-                context.tell("the project's tools are no longer active");
-                return Ok(ExitCode::SUCCESS);
             }
             // The news may have a dissent. Tools that were accepted do not depend on it.
             _ => _ = context.call().latest_group(),
@@ -87,7 +91,9 @@ impl Use {
             for (name, tool) in &tools.tools {
                 output::say(&format!("{}  {}", escape_line(name), tool.short()))?;
             }
-            moved.iter().for_each(|tool| context.tell(&format!("changed {}", package(tool))));
+            for tool in moved.iter().filter(|_| !changes.is_empty()) {
+                context.tell(&format!("changed {}", package(tool)));
+            }
             if self.update && moved.is_empty() && changes.add.is_empty() {
                 let rest =
                     if written.is_empty() { "" } else { "; only the set or the link is new" };
@@ -127,15 +133,34 @@ pub(super) fn get(
     }
     let call = context.call();
     let plan = pinning::plan(&call, old, changes)?;
-    if !plan.requests.is_empty() {
-        let lines = Vec::from_iter(plan.requests.iter().map(|request| escape_line(request)));
-        join::review(context, installing.yes, "the project's tools need your consent", &lines)
-            .map_err(with_effect(context, "allow this whenever you are in the project"))?;
-    }
+    ask(context, installing, &plan.requests)?;
     let applied = pinning::apply(&call, plan, &installing.building.options())?;
     let bin = pinning::active(machine, &applied.tools)
         .ok_or_else(|| CliError::new(Code::Failed, "another command has removed the tools"))?;
+    tell_changes(context, Some(&applied.tools), changes);
     Ok((applied, bin))
+}
+
+/// Fails unless the user agrees to the commands and to their access.
+pub(super) fn ask(
+    context: &Context,
+    installing: &InstallArgs,
+    requests: &BTreeSet<String>,
+) -> Result<(), CliError> {
+    if requests.is_empty() {
+        return Ok(());
+    }
+    let lines = Vec::from_iter(requests.iter().map(|request| escape_line(request)));
+    join::review(context, installing.yes, "the project's tools need your consent", &lines)
+        .map_err(with_effect(context, "allow this whenever you are in the project"))
+}
+
+/// Names the commands that have gone or changed, except by `changes`. `--quiet` does not hide that.
+pub(super) fn tell_changes(context: &Context, tools: Option<&Tools>, changes: &Changes) {
+    let is_requested = |attribute: &str, is_removed| changes.covers(attribute, is_removed);
+    for command in pin_changes::take(&context.machine, tools, is_requested) {
+        output::tell(false, context.json, &hook::describe(&command));
+    }
 }
 
 fn join_group(context: &Context, link: &Invitation, yes: bool) -> Result<(), CliError> {

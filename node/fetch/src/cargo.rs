@@ -84,6 +84,12 @@ pub(super) fn newest(
     version.map(Into::into).ok_or(FetchError::MissingResult { client: NAME, missing: "version" })
 }
 
+/// Makes rustup use the default toolchain in a directory. It would otherwise obey a toolchain file
+/// above, which can name any program, and which a confined program can write in the home directory.
+pub fn keep_default_toolchain(directory: &Path) -> Result<(), FetchError> {
+    write(directory, "rust-toolchain.toml", "[toolchain]\ncomponents = []\n")
+}
+
 pub(super) fn client<'a>(
     location: &'a str,
     scratch: &'a Path,
@@ -91,6 +97,7 @@ pub(super) fn client<'a>(
 ) -> Result<Client<'a>, FetchError> {
     // An empty `[workspace]` table stops cargo from searching parent directories for a workspace.
     write(scratch, "Cargo.toml", "[workspace]\n")?;
+    keep_default_toolchain(scratch)?;
     Ok(Client {
         name: NAME,
         programs: &[&[NAME]],

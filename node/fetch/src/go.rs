@@ -49,6 +49,9 @@ pub(super) fn download(
         }
         .run(args, cancel)
     };
+    // Otherwise, `go` would obey and change a module in a directory above.
+    let module_file = scratch.join("go.mod");
+    std::fs::write(&module_file, "module assize-fetch\n").map_err(disk_error(&module_file))?;
     // With `direct`, a build file could make `go` contact any host. Those in GOPRIVATE are the user's.
     let list = run(&[], &["env", "GOPROXY"])?;
     let entries = list.trim().split_inclusive([',', '|']);

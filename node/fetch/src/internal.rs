@@ -36,4 +36,4 @@ pub mod service {
     pub use crate::service::*;
 }
 
-pub use crate::debian::reads_security_archive;
+pub use crate::{cargo::keep_default_toolchain, debian::reads_security_archive};

@@ -30,9 +30,10 @@ impl Console for AsText {
 fn fact(notice: &Notice<'_>) -> String {
     match notice {
         Notice::FromBuildFile(text) => (*text).into(),
-        Notice::UsingProjectAbove { attribute, file } => {
+        Notice::UsingProjectAbove { attribute, file } | Notice::ShadowsSet { attribute, file } => {
             format!("using `{attribute}` from `{}`", file.display())
         }
+        Notice::DistantProject(file) => format!("ignoring `{}`", file.display()),
         Notice::BrokenProjectAbove { file, cause } => {
             format!("ignoring `{}`: {cause}", file.display())
         }

@@ -21,6 +21,13 @@ pub enum Notice<'n> {
         attribute: &'n str,
         file: &'n Path,
     },
+    /// Like [`Notice::UsingProjectAbove`], but the package set has the attribute too.
+    ShadowsSet {
+        attribute: &'n str,
+        file: &'n Path,
+    },
+    /// A build file is not used, because it is in the home directory, or outside the checkout.
+    DistantProject(&'n Path),
     BrokenProjectAbove {
         file: &'n Path,
         cause: &'n Error,

@@ -174,13 +174,17 @@ impl Stored {
 }
 
 /// Replaces `old`, and returns the file and the directory that belong into the next commit. Fails if
-/// the files have changed since they were read.
+/// another command has written other pins since they were read.
 pub(crate) fn write(tools: &Tools, old: Option<&Stored>) -> io::Result<Vec<PathBuf>> {
     // Some shared file systems have no locks.
     let _turn = platform::locks::hold(&tools.directory);
     let texts = |stored: &Stored| (stored.top.clone(), stored.files.clone());
-    if Stored::read(tools.directory.clone())?.as_ref().map(texts) != old.map(texts) {
-        return Err(io::Error::other("another command has changed the pins in the meantime"));
+    let current = Stored::read(tools.directory.clone())?;
+    if current.as_ref().map(texts) != old.map(texts) {
+        return match current.map(Stored::into_tools) {
+            Some(Ok(stored)) if stored == *tools => Ok(Vec::new()),
+            _ => Err(io::Error::other("another command has changed the pins in the meantime")),
+        };
     }
     // Older versions of Assize, and jobs that update and commit one file, must keep working. Only
     // a new tool, or one that moves alone, needs a file of its own.

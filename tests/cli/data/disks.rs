@@ -33,6 +33,13 @@ fn full_disk_can_be_freed() {
 }
 
 #[test]
+fn full_disk_is_reported_with_one_repair_at_most() {
+    let steps = "fill; assize use numbers.numbers 2>said || true; grep -q 'No space' said
+        test $(grep -c 'repaired: index' said) -le 1";
+    with_mounts(&project(), &[SMALL_DISK, steps].concat(), "");
+}
+
+#[test]
 fn full_disk_can_be_freed_beside_a_node() {
     let steps = "assize node start --no-mdns --listen /ip4/127.0.0.1/tcp/0 >&2; trap 'assize node stop || true' EXIT
         fill; for n in 1 2 3; do assize store pin kept a || true; done

@@ -2,6 +2,7 @@
 
 mod access;
 mod complete;
+mod implicit;
 mod pins;
 mod refusals;
 

@@ -120,9 +120,59 @@ fn exported_prompt_command_is_silent_and_keeps_the_exit_code() {
 }
 
 #[test]
-fn hook_names_a_command_whose_pin_is_deleted() {
-    for file in [PIN, "assize-tools.json"] {
-        let said = in_bash(&pinned(), "HOOK", &format!("rm {file}\ntrue\n"));
-        assert_eq!(said.matches("`numbers` is no longer pinned").count(), 1, "{said}");
+fn hook_names_a_command_that_leaves_the_path_once() {
+    let inner = "echo '{ \"version\": 2 }' >assize-tools.json; mkdir assize-tools";
+    for (lines, text) in [
+        (format!("rm {PIN}"), "`numbers` is no longer pinned"),
+        ("rm assize-tools.json".into(), "`numbers` is no longer pinned"),
+        (format!("rm {PIN}; cd src"), "`numbers` is no longer pinned"),
+        (format!("cd ..\nrm project/{PIN}\ncd project"), "`numbers` is no longer pinned"),
+        (format!("rm {PIN}; assize use &>/dev/null"), "`numbers` is no longer pinned"),
+        (format!("cd src\n{inner}; assize use &>/dev/null"), "`numbers` is no longer pinned"),
+        (format!("cd src\n{inner}"), "`numbers` has left your PATH"),
+        (format!("echo >{PIN}"), "`numbers` has left your PATH"),
+    ] {
+        let lines = format!("mkdir src\n{lines}\ntrue\ncd .\n");
+        let said = in_bash(&pinned(), "HOOK", &lines);
+        assert_eq!(said.matches(text).count(), 1, "{lines}\n{said}");
     }
+}
+
+#[test]
+fn hook_is_silent_about_what_the_user_does() {
+    let lines = "mkdir inner; cd inner; git init -q; assize use numbers.numbers &>/dev/null
+        assize use --remove numbers.numbers &>/dev/null
+        cd ..
+        cd inner
+        cd /
+        cd -; cd ..
+        assize use --remove numbers.numbers &>/dev/null
+        assize use numbers.numbers &>/dev/null
+        assize use --forget &>/dev/null\n";
+    let said = in_bash(&pinned(), "HOOK", lines);
+    assert!(!said.contains("`numbers`"), "{said}");
+}
+
+#[test]
+fn use_and_shell_name_a_lost_command_once() {
+    for command in ["assize -q use", "assize -q shell -- true"] {
+        for file in [PIN, "assize-tools.json"] {
+            let said = pinned().shell(&format!("rm {file}; {command}; echo again >&2; {command}"));
+            let (first, second) = said.err.split_once("again").unwrap();
+            assert!(first.contains("`numbers` is no longer pinned"), "{command}: {said:?}");
+            assert!(!second.contains("`numbers`"), "{command}: {said:?}");
+        }
+    }
+}
+
+#[test]
+fn equal_commands_at_once_all_succeed() {
+    Sandbox::new(ASSIZE).script(
+        "for project in a b c; do
+           mkdir $project; cd $project; jobs=
+           for _ in 1 2 3; do assize use numbers.numbers >/dev/null & jobs+=\" $!\"; done
+           for job in $jobs; do wait $job; done
+           assize shell -- numbers cubes; cd ..
+         done",
+    );
 }

@@ -80,6 +80,32 @@ fn hooks_activate_only_what_was_approved() {
 }
 
 #[test]
+fn hooks_name_the_changes_of_a_checkout() {
+    let club = team();
+    club.ok(&format!("{NEWER}; cd work; dave use --update; dave use greedy --yes; cp -r . ../new"));
+    for (shell, start) in [
+        ("bash", r#"eval "$(assize hook bash)""#),
+        ("zsh -f", r#"eval "$(assize hook zsh)""#),
+        ("fish -N", "assize hook fish | source"),
+    ] {
+        let switch =
+            |to| format!("rm -r assize-tools; cp -r ../{to}/assize-tools .; _assize_hook\n");
+        let steps = [start, "\n", &switch("clone"), "_assize_hook\n", &switch("new"), "cd ..\n"];
+        club.sandbox.write("visit", steps.concat());
+        let said = club.ok(&format!("export HOME=$TOP/home XDG_DATA_HOME=$TOP/home ASSIZE_HOME=$TOP/dave ASSIZE_CACHE=$TOP/dave; cd work; {shell} ../visit"));
+        assert_eq!(
+            Vec::from_iter(said.text.lines().filter(|line| line.starts_with("assize:"))),
+            [
+                "assize: changed app 2.0 → 1.0",
+                "assize: `greedy` is no longer pinned here",
+                "assize: changed app 1.0 → 2.0"
+            ],
+            "{shell}"
+        );
+    }
+}
+
+#[test]
 fn pinned_tool_reports_later_dissent() {
     let club = team();
     club.ok("change --member erin=$(erin key show); push alice; join erin");

@@ -4,7 +4,12 @@ _assize_hook() {
   local code=$? lines
   lines=$(@assize@ hook bash --seen "${_assize_seen-}") || true
   _assize_seen=${lines%%$'\n'*}
-  [[ $lines != *$'\n'* ]] || PATH=${lines#*$'\n'}
+  if [[ $lines = *$'\n'* ]]; then
+    lines=${lines#*$'\n'}
+    # On Windows, Assize gets and prints the PATH with semicolons and drive letters.
+    case ${OSTYPE-} in msys* | cygwin*) lines=$(cygpath -up "$lines") || return $code ;; esac
+    PATH=$lines
+  fi
   return $code
 }
 if [[ -n ${ZSH_VERSION-} ]]; then

@@ -202,6 +202,8 @@ fn git(directory: &Path, args: &[&str]) -> Option<Output> {
     // A foreign repository could name any command as its monitor. Without one, listing is safe
     // even if another user owns the files, as in a container.
     git.args(["-c", "core.fsmonitor=", "-c", "safe.directory=*", "-c", "protocol.allow=never"]);
+    // Any program can write the files of a bare repository, and so choose what is listed.
+    git.args(["-c", "safe.bareRepository=explicit"]);
     // On macOS, Git would list another Unicode form of a name than the disk has.
     git.args(["-c", "core.precomposeunicode=false"]).args(args);
     // Git sets these for its hooks.

@@ -7,17 +7,24 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use eval::Mode;
-use platform::{paths::Real as _, shell::find_command};
+use eval::{BUILD_FILE, Mode};
+use platform::paths::Real as _;
 use run::profile::{CURRENT, Installed, Programs};
 
 use crate::{
     machine::{
-        BuildOptions, Call, InstallPlan, Machine, Project, Result, error::extra::ExtraError,
-        install::tool_sets::ToolSets, notice::Notice, project::evaluation::roots,
+        BuildOptions, Call, InstallPlan, Machine, Project, Result,
+        error::extra::ExtraError,
+        install::{
+            consent::{Consent, Route, approvals},
+            pin_changes,
+            tool_sets::ToolSets,
+        },
+        notice::Notice,
+        project::evaluation::roots,
     },
     set_updates::{ChangeKind, PackageChange, Versions, compare_versions},
-    tools::{Fault, Source, Stored, Tool, Tools, files, nearest, worktrees},
+    tools::{FILE, Fault, Source, Stored, Tool, Tools, files, nearest, worktrees},
 };
 
 /// The changes to the pins that the user has asked for.
@@ -32,6 +39,18 @@ pub struct Changes {
 }
 
 impl Changes {
+    pub fn is_empty(&self) -> bool {
+        self.add.is_empty() && self.remove.is_empty() && !self.update
+    }
+
+    /// Returns `true` if the user has asked to remove or move this tool.
+    pub fn covers(&self, attribute: &str, is_removed: bool) -> bool {
+        match is_removed {
+            true => self.remove.iter().any(|name| name == attribute),
+            false => self.update || self.named().contains_key(attribute),
+        }
+    }
+
     /// Returns the version that the user has asked for, if any, for each tool in `add`.
     fn named(&self) -> BTreeMap<&str, Option<&str>> {
         let split = self.add.iter().map(|text| match text.rsplit_once('@') {
@@ -57,8 +76,7 @@ pub struct Plan {
     /// The programs that an earlier generation of the project has.
     kept: Programs,
     install: InstallPlan,
-    /// The requests, and the commands that the user has typed.
-    approved: BTreeSet<String>,
+    consent: Consent,
 }
 
 /// The result of [`apply`].
@@ -96,7 +114,7 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
     let sources = choose_sources(call, &sets, old.as_ref(), changes, &mut tools)?;
     let kept = kept_programs(call, &sets, &tools)?;
 
-    let mut requests = BTreeSet::new();
+    let mut foreign_sets = Vec::new();
     let mut install = InstallPlan::default();
     let mut missing = Vec::from_iter(
         sources
@@ -109,23 +127,16 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
         let request = sets.request(&source.set)?;
         let names = names.map(|(name, _)| name);
         call.plan_tools(&mut install, &root, names, request.is_none(), &kept)?;
-        requests.extend(request);
+        foreign_sets.extend(request);
     }
 
-    let mut approved = BTreeSet::new();
-    for ((name, access), from) in install.commands().zip(install.selections()) {
-        let is_typed = changes.named().contains_key(from.attribute.as_str())
-            && (from.attribute == name.as_str() || find_command(name.as_str()).is_none());
-        let command = format!("`{name}` becomes a command, from the package {:?}", from.attribute);
-        if is_typed {
-            approved.insert(command);
-        } else {
-            requests.insert(command);
-        }
-        requests.extend(access.iter().map(|permission| format!("`{name}` may {permission}")));
-    }
-    let requests = &requests - &approvals(&call.machine, &tools.directory)?;
-    Ok(Plan { approved: &approved | &requests, requests, old, tools, sources, kept, install })
+    let named = changes.named();
+    let is_typed = |attribute: &str| named.contains_key(attribute);
+    let route = Route::Pins(&tools.directory);
+    let mut consent = Consent::new(&call.machine, route, &install, is_typed)?;
+    foreign_sets.into_iter().for_each(|request| consent.add(&tools.directory, request));
+    let requests = consent.questions(&call.machine)?;
+    Ok(Plan { requests, old, tools, sources, kept, install, consent })
 }
 
 /// Returns the source of each tool that the project will pin. Leaves in `tools` those that stay.
@@ -195,7 +206,7 @@ fn kept_programs(call: &Call, sets: &ToolSets<'_>, tools: &Tools) -> Result<Prog
 
 /// Gets the programs, grants the requests, and writes the pins if they have changed.
 pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Applied> {
-    let Plan { old, mut tools, sources, kept, install, approved, .. } = plan;
+    let Plan { old, mut tools, sources, kept, install, consent, .. } = plan;
     let (_store, mut programs) = call.build_programs(install, options)?;
     for program in programs.values() {
         let name = &program.from.attribute;
@@ -227,7 +238,7 @@ pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Applied>
         }
         _ => BTreeMap::new(),
     };
-    profile.approve(&tools.directory, approved)?;
+    consent.grant(&call.machine)?;
     profile.keep(&tools.directory, &tools.generation(), programs)?;
     profile.remember_cache(call.machine.cache().directory());
     let written = if is_stored { Vec::new() } else { files::write(&tools, old.as_ref())? };
@@ -244,20 +255,18 @@ fn moved_tools(old: &BTreeMap<String, Tool>, new: &BTreeMap<String, Tool>) -> Ve
     changes
 }
 
-/// Returns the requests that the user has approved for a project, in any of its worktrees.
-fn approvals(machine: &Machine, project: &Path) -> Result<BTreeSet<String>> {
-    let profile = machine.profile()?;
-    let mut all = BTreeSet::new();
-    for counterpart in worktrees::counterparts(project) {
-        all.extend(profile.approved(&counterpart)?);
-    }
-    Ok(all)
-}
-
 /// Withdraws the approval of a project in all its worktrees, and removes their commands.
 pub fn forget(machine: &Machine, project: &Path) -> Result<()> {
     let all = worktrees::counterparts(project);
+    pin_changes::forget(machine, &all)?;
     Ok(machine.profile()?.forget_projects(|directory| all.iter().any(|own| own == directory))?)
+}
+
+/// Returns the nearest directory with pins, and that with a build file unless it is further up.
+pub fn nearest_projects() -> Vec<PathBuf> {
+    let pinned = nearest(FILE);
+    let is_inside = |built: &PathBuf| pinned.as_ref().is_none_or(|top| built.starts_with(top));
+    Vec::from_iter(nearest(BUILD_FILE).filter(is_inside).into_iter().chain(pinned))
 }
 
 /// Returns the directory of the commands, if the user has approved these tools and has them.

@@ -139,7 +139,10 @@ impl Call {
             let root = project.root.clone();
             let package = PackageName::parse(&attribute, file.as_deref())?;
             let from = Selection { file: file.clone(), root, attribute, program: None };
-            let candidate = self.candidate(from, &package)?;
+            let mut candidate = self.candidate(from, &package)?;
+            if project.file.is_none() && self.machine.is_set(&directory) {
+                candidate.implied = self.implied(candidate.root())?;
+            }
             let name = candidate.name();
             candidate.add_to(&mut plan.candidates, name)?;
         }

@@ -1,7 +1,10 @@
 //! Finds the project to evaluate: a named one, the one in the current directory, or the built-in
 //! packages. The set of a group replaces the built-in one.
 
-use std::path::{Path, PathBuf};
+use std::{
+    env,
+    path::{Path, PathBuf},
+};
 
 use eval::{BUILD_FILE, Mode, Request};
 use platform::paths::Real as _;
@@ -62,9 +65,18 @@ impl Call {
             file.symlink_metadata().is_ok_and(|metadata| !platform::files::is_foreign(&metadata))
         };
         let Some(file) = file.filter(is_own) else { return Ok(None) };
-        let project = Project::at(file.with_file_name(""));
+        let directory = file.with_file_name("");
+        if is_above_own_project(&directory) {
+            self.machine.tell(Notice::DistantProject(&file));
+            return Ok(None);
+        }
+        let project = Project::at(directory);
 
         match self.evaluate(&project, Some(attribute), Mode::List) {
+            Ok(_) if self.set_has(attribute)? => {
+                self.machine.tell(Notice::ShadowsSet { attribute, file: &file });
+                return Ok(Some(project));
+            }
             Ok(_) => {
                 self.machine.tell(Notice::UsingProjectAbove { attribute, file: &file });
                 return Ok(Some(project));
@@ -76,6 +88,16 @@ impl Call {
             }
         }
         Ok(None)
+    }
+
+    /// Returns `true` if the built-in packages, or those of the group, have this attribute.
+    pub(crate) fn set_has(&self, attribute: &str) -> Result<bool> {
+        let first = attribute.split('.').next().unwrap_or_default();
+        if first.is_empty() || first.contains('/') {
+            return Ok(false);
+        }
+        let listed = self.request(&Project::builtin(), None, Some(first), Mode::List)?;
+        succeeded(self.evaluate_request(&listed))
     }
 
     /// Returns the file or directory to evaluate. `is_everything` is `true` for a request to build
@@ -177,21 +199,18 @@ impl Call {
             };
             return Ok(above.unwrap_or_default());
         }
-        let (_, builtin) = self.evaluate(&Project::builtin(), None, Mode::List)?;
-        if builtin.attributes.iter().all(|attribute| attribute.path != first) {
-            // The list omits hidden packages, such as those that need the Rust compiler.
-            let found = |project| self.evaluate(project, Some(first), Mode::List).map(drop);
-            let builtin = Project::builtin();
-            let is_hidden = match found(project) {
-                Err(error) if error.is_missing() => succeeded(found(&builtin))?,
-                other => succeeded(other).map(|_| false)?,
-            };
-            return Ok(if is_hidden { builtin } else { project.clone() });
+        if !self.set_has(first)? {
+            return Ok(project.clone());
         }
-
+        let here = env::current_dir()?;
+        if contains_home(&here) {
+            self.machine.tell(Notice::DistantProject(&here.join(BUILD_FILE)));
+            return Ok(Project::builtin());
+        }
         match self.evaluate(project, Some(first), Mode::List) {
             Ok(_) => self.machine.notify(Event::ShadowsBuiltin(first)),
             Err(error) if error.is_missing() => return Ok(Project::builtin()),
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(error) => {
                 return Err(
                     ProjectError::Shadowing { name: first.into(), source: error.into() }.into()
@@ -217,6 +236,22 @@ fn has_build_file() -> Result<bool> {
         return Ok(true);
     }
     Err(ProjectError::Foreign.into())
+}
+
+/// Returns `true` for the home directory and those above it. A program that gets a file there can
+/// write a build file, whose evaluation could read all the user's secrets.
+fn contains_home(directory: &Path) -> bool {
+    env::home_dir()
+        .and_then(|home| home.real().ok())
+        .is_some_and(|home| home.starts_with(directory))
+}
+
+/// Returns `true` if a directory above the current one is too far up to be its project. The `.git`
+/// of a submodule is a file, so that is no border.
+fn is_above_own_project(directory: &Path) -> bool {
+    let here = env::current_dir().unwrap_or_default();
+    let mut between = here.ancestors().take_while(|above| *above != directory);
+    contains_home(directory) || between.any(|above| above.join(".git").is_dir())
 }
 
 /// Returns `true` if a trial has succeeded. An interruption is no answer, so it stays an error.

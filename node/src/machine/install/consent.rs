@@ -1,0 +1,155 @@
+//! Decides what a user must agree to before commands come on their `PATH`, and remembers the answers.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Display,
+    path::{Path, PathBuf},
+};
+
+use eval::BUILD_FILE;
+use platform::{paths::Real as _, shell::find_command};
+use protocol::name::Name;
+use run::profile::Selection;
+
+use crate::{
+    machine::{Call, InstallPlan, Machine, Project, Result},
+    tools::worktrees,
+};
+
+/// The requests of a plan, by the directory of their project.
+#[derive(Default)]
+pub struct Consent(BTreeMap<PathBuf, Vec<Request>>);
+
+struct Request {
+    /// The line for the user. `None` if they have agreed by typing the command.
+    question: Option<String>,
+    /// The text under which the approval is stored.
+    record: String,
+}
+
+/// The way in which commands reach the `PATH`. An approval holds for only one of them, because
+/// programs can write a build file, but no pins.
+#[derive(Clone, Copy)]
+pub(super) enum Route<'r> {
+    /// The pins in this directory.
+    Pins(&'r Path),
+    Shell,
+}
+
+impl Route<'_> {
+    fn project(self, machine: &Machine, from: &Selection) -> Result<PathBuf> {
+        if let Self::Pins(directory) = self {
+            return Ok(directory.into());
+        }
+        // The directory of a set changes with each of its versions.
+        let own = from.file.as_deref().filter(|file| !machine.is_set(file));
+        Ok(own.unwrap_or(machine.home()).real()?)
+    }
+
+    fn command(self, name: &Name, from: &Selection) -> Request {
+        let question = format!("`{name}` becomes a command, from the package {:?}", from.attribute);
+        let record = match self {
+            Self::Pins(_) => question.clone(),
+            Self::Shell => format!("in a shell, {question}"),
+        };
+        Request { question: Some(question), record }
+    }
+
+    fn access(self, name: &Name, from: &Selection, permission: impl Display) -> Request {
+        let question = format!("`{name}` may {permission}");
+        let record = match self {
+            Self::Pins(_) => question.clone(),
+            Self::Shell => format!("in a shell, {:?} may {permission}", from.attribute),
+        };
+        Request { question: Some(question), record }
+    }
+}
+
+impl Consent {
+    /// Lists the commands of a plan, and their access. A package that `is_typed` needs no question,
+    /// unless its command has another name, and hides one on the `PATH`.
+    pub(super) fn new(
+        machine: &Machine,
+        route: Route<'_>,
+        plan: &InstallPlan,
+        is_typed: impl Fn(&str) -> bool,
+    ) -> Result<Self> {
+        let mut consent = Self::default();
+        if let Route::Pins(directory) = route {
+            consent.0.insert(directory.into(), Vec::new());
+        }
+        for ((name, access), from) in plan.commands().zip(plan.selections()) {
+            let requests = consent.0.entry(route.project(machine, from)?).or_default();
+            let is_expected = is_typed(&from.attribute)
+                && (from.attribute == name.as_str() || find_command(name.as_str()).is_none());
+            let Request { question, record } = route.command(name, from);
+            requests.push(Request { question: question.filter(|_| !is_expected), record });
+            requests.extend(access.iter().map(|permission| route.access(name, from, permission)));
+        }
+        Ok(consent)
+    }
+
+    /// Lists the requests of a plan for [`Call::lend`]. The user has typed `attributes`.
+    pub fn for_shell(
+        call: &Call,
+        project: &Project,
+        plan: &InstallPlan,
+        attributes: &[String],
+    ) -> Result<Self> {
+        let machine = &call.machine;
+        let is_typed = |attribute: &str| attributes.iter().any(|typed| typed == attribute);
+        let mut consent = Self::new(machine, Route::Shell, plan, is_typed)?;
+        let home = machine.home().real()?;
+        // The user may mean the package of the set, and not know of the build file.
+        for from in plan.selections().filter(|_| !project.is_named()) {
+            let directory = Route::Shell.project(machine, from)?;
+            if directory != home && is_typed(&from.attribute) && call.set_has(&from.attribute)? {
+                let question = format!(
+                    "the package {:?} comes from this project's `{BUILD_FILE}`, not from the set",
+                    from.attribute
+                );
+                consent.add(&directory, question);
+            }
+        }
+        Ok(consent)
+    }
+
+    pub(super) fn add(&mut self, project: &Path, question: String) {
+        let request = Request { question: Some(question.clone()), record: question };
+        self.0.entry(project.into()).or_default().push(request);
+    }
+
+    /// Returns the requests that the user has not approved yet, each as a line.
+    pub fn questions(&self, machine: &Machine) -> Result<BTreeSet<String>> {
+        let mut questions = BTreeSet::new();
+        for (project, requests) in &self.0 {
+            let approved = approvals(machine, project)?;
+            let new = requests.iter().filter(|request| !approved.contains(&request.record));
+            questions.extend(new.filter_map(|request| request.question.clone()));
+        }
+        Ok(questions)
+    }
+
+    /// Stores the approval of all requests.
+    pub fn grant(self, machine: &Machine) -> Result<()> {
+        let profile = machine.profile()?;
+        for (project, requests) in self.0 {
+            let records = BTreeSet::from_iter(requests.into_iter().map(|request| request.record));
+            // A project without requests needs an entry too, by which it can be forgotten.
+            if records.is_empty() || !records.is_subset(&profile.approved(&project)?) {
+                profile.approve(&project, records)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the requests that the user has approved for a project, in any of its worktrees.
+pub(super) fn approvals(machine: &Machine, project: &Path) -> Result<BTreeSet<String>> {
+    let profile = machine.profile()?;
+    let mut all = BTreeSet::new();
+    for counterpart in worktrees::counterparts(project) {
+        all.extend(profile.approved(&counterpart)?);
+    }
+    Ok(all)
+}
