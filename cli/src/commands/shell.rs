@@ -14,7 +14,7 @@ use node::{
     internal::{
         consent::Consent,
         pinning::{self, Changes},
-        tools::Stored,
+        tools::{Stored, Tools},
     },
     machine::InstallPlan,
     shell::search_path,
@@ -78,8 +78,12 @@ impl Shell {
         let project = self.project.get();
         let is_default = self.attributes.is_empty();
         let stored = if project.is_named() { None } else { Stored::find()? };
+        // A native command may be about to run in the place of a pinned one.
+        let loud = Context { quiet: false, ..context.clone() };
+        let tell_changes =
+            |tools: Option<&Tools>| tools::tell_changes(&loud, tools, &Changes::default());
         if stored.is_none() && !project.is_named() {
-            tools::tell_changes(context, None, &Changes::default());
+            tell_changes(None);
         }
         let tools = stored.clone().map(Stored::into_tools).transpose()?;
         let tools = tools.filter(|tools| {
@@ -98,10 +102,12 @@ impl Shell {
         let Some(tools) = tools else { return Ok(None) };
         self.attributes.retain(|attribute| !tools.tools.contains_key(attribute));
         let Some(bin) = pinning::active(machine, &tools) else {
-            let (_, bin) = tools::get(context, stored, &Changes::default(), &self.installing)?;
+            let (applied, bin) =
+                tools::get(context, stored, &Changes::default(), &self.installing)?;
+            tell_changes(Some(&applied.tools));
             return Ok(Some(bin));
         };
-        tools::tell_changes(context, Some(&tools), &Changes::default());
+        tell_changes(Some(&tools));
         pinning::check_dissent(
             &call,
             machine.profile()?.read(&tools.generation())?.programs.values(),

@@ -81,6 +81,7 @@ impl Use {
         }
         let (Applied { tools, moved, written, .. }, bin) =
             get(context, old, &changes, &self.installing)?;
+        tell_changes(context, Some(&tools), &changes);
         if context.json {
             let file = tools.path();
             let data = json!({ "file": file.to_string_lossy(), "path": bin.to_string_lossy(), "tools": tools.tools, "moved": moved });
@@ -137,7 +138,6 @@ pub(super) fn get(
     let applied = pinning::apply(&call, plan, &installing.building.options())?;
     let bin = pinning::active(machine, &applied.tools)
         .ok_or_else(|| CliError::new(Code::Failed, "another command has removed the tools"))?;
-    tell_changes(context, Some(&applied.tools), changes);
     Ok((applied, bin))
 }
 
@@ -155,11 +155,15 @@ pub(super) fn ask(
         .map_err(with_effect(context, "allow this whenever you are in the project"))
 }
 
-/// Names the commands that have gone or changed, except by `changes`. `--quiet` does not hide that.
+/// Names the commands that have gone or changed, except by `changes`.
 pub(super) fn tell_changes(context: &Context, tools: Option<&Tools>, changes: &Changes) {
+    // The next command that may print reports them.
+    if context.quiet && changes.is_empty() {
+        return;
+    }
     let is_requested = |attribute: &str, is_removed| changes.covers(attribute, is_removed);
     for command in pin_changes::take(&context.machine, tools, is_requested) {
-        output::tell(false, context.json, &hook::describe(&command));
+        context.tell(&hook::describe(&command));
     }
 }
 

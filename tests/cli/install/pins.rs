@@ -155,7 +155,7 @@ fn hook_is_silent_about_what_the_user_does() {
 
 #[test]
 fn use_and_shell_name_a_lost_command_once() {
-    for command in ["assize -q use", "assize -q shell -- true"] {
+    for command in ["assize -q use; assize use", "assize -q shell -- true"] {
         for file in [PIN, "assize-tools.json"] {
             let said = pinned().shell(&format!("rm {file}; {command}; echo again >&2; {command}"));
             let (first, second) = said.err.split_once("again").unwrap();
