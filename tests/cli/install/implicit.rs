@@ -39,12 +39,14 @@ fn shell_asks_once_for_each_command_and_its_access() {
 #[test]
 fn typed_package_needs_consent_only_for_a_surprise() {
     let sandbox = project(
-        "own: program('own'), other: program('ls'), all: { a: program('a') }, jq: program('jq')",
+        "own: program('own'), other: program('ls'), all: { a: program('a') }, jq: program('jq'),
+         lua: program('unheard-of')",
     );
     assert_eq!(sandbox.run(["shell", "own", "--", "own"]).code, 7);
-    assert_eq!(sandbox.run(["shell", "-f", ".", "jq", "--", "jq"]).code, 7);
+    let replaced = sandbox.run(["-q", "shell", "jq", "--", "jq"]);
+    assert!(replaced.code == 7 && replaced.err.contains("add `--builtin`"), "{replaced:?}");
     for (typed, request) in
-        [("other", "`ls` becomes"), ("all", "`a` becomes"), ("jq", "not from the set")]
+        [("other", "`ls` becomes"), ("all", "`a` becomes"), ("lua", "`unheard-of` becomes")]
     {
         sandbox.fails(&["shell", typed, "--", "true"], 1, &[request]);
     }

@@ -6,7 +6,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use eval::BUILD_FILE;
 use platform::{paths::Real as _, shell::find_command};
 use protocol::name::Name;
 use run::profile::Selection;
@@ -17,7 +16,6 @@ use crate::{
 };
 
 /// The requests of a plan, by the directory of their project.
-#[derive(Default)]
 pub struct Consent(BTreeMap<PathBuf, Vec<Request>>);
 
 struct Request {
@@ -74,7 +72,7 @@ impl Consent {
         plan: &InstallPlan,
         is_typed: impl Fn(&str) -> bool,
     ) -> Result<Self> {
-        let mut consent = Self::default();
+        let mut consent = Self(BTreeMap::new());
         if let Route::Pins(directory) = route {
             consent.0.insert(directory.into(), Vec::new());
         }
@@ -96,22 +94,19 @@ impl Consent {
         plan: &InstallPlan,
         attributes: &[String],
     ) -> Result<Self> {
-        let machine = &call.machine;
-        let is_typed = |attribute: &str| attributes.iter().any(|typed| typed == attribute);
-        let mut consent = Self::new(machine, Route::Shell, plan, is_typed)?;
-        let home = machine.home().real()?;
+        let mut typed = BTreeSet::from_iter(attributes.iter().map(String::as_str));
         // The user may mean the package of the set, and not know of the build file.
-        for from in plan.selections().filter(|_| !project.is_named()) {
-            let directory = Route::Shell.project(machine, from)?;
-            if directory != home && is_typed(&from.attribute) && call.set_has(&from.attribute)? {
-                let question = format!(
-                    "the package {:?} comes from this project's `{BUILD_FILE}`, not from the set",
-                    from.attribute
-                );
-                consent.add(&directory, question);
+        for ((name, _), from) in plan.commands().zip(plan.selections()) {
+            let is_own = from.file.as_deref().is_some_and(|file| !call.machine.is_set(file));
+            let is_surprise = is_own
+                && !project.is_named()
+                && typed.contains(from.attribute.as_str())
+                && from.attribute != name.as_str();
+            if is_surprise && call.set_has(&from.attribute)? {
+                typed.remove(from.attribute.as_str());
             }
         }
-        Ok(consent)
+        Self::new(&call.machine, Route::Shell, plan, |attribute| typed.contains(attribute))
     }
 
     pub(super) fn add(&mut self, project: &Path, question: String) {
