@@ -20,10 +20,10 @@ pub use self::files::Stored;
 use crate::sets::Pin;
 
 /// The file that marks the top of a project. In format 1, it has all pins.
-pub const FILE: &str = "assize-tools.json";
+pub const FILE: &str = access::internal::TOOLS_FILE;
 
 /// The directory beside [`FILE`], with one file for each tool.
-pub const DIRECTORY: &str = "assize-tools";
+pub const DIRECTORY: &str = access::internal::TOOLS_DIRECTORY;
 
 #[derive(Clone, PartialEq)]
 pub struct Tools {

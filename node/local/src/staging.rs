@@ -6,10 +6,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use access::internal::STAGING_PREFIX as PREFIX;
 use platform::{files, locks};
 use tempfile::TempDir;
-
-const PREFIX: &str = ".assize.staging-";
 
 /// A temporary directory. If its process is killed, the next one in the same place removes it.
 pub struct Staging {

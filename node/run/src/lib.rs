@@ -6,6 +6,7 @@
 //! Core modules get WASI preview 1 (`system.rs`). Components get WASI 0.2 (the `component` crate).
 #![forbid(unsafe_code)]
 
+mod budget;
 mod files;
 #[doc(hidden)]
 pub mod internal;
@@ -17,7 +18,6 @@ mod running;
 mod screen;
 mod script;
 mod signals;
-mod streams;
 mod system;
 mod unit;
 mod view;

@@ -15,9 +15,13 @@ pub(crate) fn is_pin(path: &Path) -> bool {
     let has_name = |path: &Path| {
         path.file_name().is_some_and(|name| is_pin_name(&folded(name.as_ref()).to_string_lossy()))
     };
-    let is_tools =
-        |directory: &Path| has_name(directory) && directory.with_file_name(TOOLS_FILE).exists();
-    has_name(path) || path.parent().is_some_and(is_tools)
+    // A user's own directory may have the name of the one for tools.
+    let has_pins = |directory: &Path| {
+        has_name(directory)
+            && (!directory.ends_with(TOOLS_DIRECTORY)
+                || directory.with_file_name(TOOLS_FILE).exists())
+    };
+    has_name(path) || path.ancestors().skip(1).any(has_pins)
 }
 
 /// Returns some pins below a directory. Moving that directory would take them from their project.

@@ -15,10 +15,10 @@ use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 
 use crate::{
     Ambiguous, Event, Grant, Grants, ListenError, Rule, RunError,
+    budget::Budget,
     profile::commands::DIRECTORIES,
     signals::Signals,
     system::{self, children::Family, socket::Listener},
-    unit::Budget,
 };
 
 /// The export of a module that says which variables and commands its script looks up.
@@ -87,7 +87,7 @@ impl Running {
         };
         // A component uses the streams of this process.
         if let Some(inherited) = family.inherited.take() {
-            crate::streams::adopt(&inherited)
+            system::children::adopt_streams(&inherited)
                 .map_err(|error| cannot_start(io::Error::from(error).into()))?;
         }
         let ended = self.run_component(&component);

@@ -1,17 +1,17 @@
-//! Remembers a program's changes to its terminal, to undo them after a crash.
+//! Remembers a program's changes to its terminal, to undo them after a crash and to keep hints visible.
 
 use std::{
     fs::File,
     io::{IoSlice, IoSliceMut},
     sync::{
-        Mutex, PoisonError,
+        Mutex, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
 };
 
 use platform::{
     internal::{
-        children::pipe,
+        children::{pipe, redirect},
         termios::{self, Settings},
     },
     posix::io::{
@@ -33,6 +33,8 @@ const LINE_BYTES_MAX: usize = 4096;
 
 /// The terminal that this process has changed.
 static ORIGINAL: Mutex<Option<Original>> = Mutex::new(None);
+/// The stderr of the run, if this process has another one.
+static OWN_STDERR: OnceLock<OwnedFd> = OnceLock::new();
 static IS_ON_ALTERNATE_SCREEN: AtomicBool = AtomicBool::new(false);
 
 /// A terminal with the settings that it had before its first change.
@@ -53,6 +55,21 @@ pub(crate) fn forget_changes() {
 
 pub(crate) fn is_changed() -> bool {
     ORIGINAL.lock().is_ok_and(|original| original.is_some())
+}
+
+/// Saves the stderr of the run, before a component gets another one.
+pub(crate) fn remember_stderr() -> Result<()> {
+    let original = standard(2)?;
+    OWN_STDERR.get_or_init(|| original);
+    Ok(())
+}
+
+/// Calls a function that writes to the user, wherever the program's own stderr leads.
+pub(crate) fn with_own_stderr(write: impl FnOnce()) {
+    let swap = |own: &OwnedFd| standard(2).and_then(|other| redirect(2, own).map(|()| other)).ok();
+    let of_program = OWN_STDERR.get().and_then(swap);
+    write();
+    of_program.as_ref().map(swap);
 }
 
 /// Returns `true` if other text would disturb the program's display.

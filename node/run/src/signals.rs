@@ -21,7 +21,11 @@ use platform::{
     signals as host,
 };
 
-use crate::{View, unit::Fact, view::INCOMPLETE};
+use crate::{
+    View,
+    unit::{Fact, SIGKILL, SIGTERM},
+    view::INCOMPLETE,
+};
 
 /// The signals that ask a program to end: `SIGHUP`, `SIGINT`, `SIGQUIT` and `SIGTERM`.
 const URGENT: [i32; 4] = [1, 2, 3, 15];
@@ -30,8 +34,6 @@ const URGENT: [i32; 4] = [1, 2, 3, 15];
 const OTHERS: [i32; 3] = [10, 12, 14];
 
 pub(crate) const SIGPIPE: i32 = 13;
-pub(crate) const SIGKILL: i32 = 9;
-pub(crate) const SIGTERM: i32 = 15;
 const SIGINT: i32 = 2;
 pub(crate) const SIGCHLD: i32 = 17;
 

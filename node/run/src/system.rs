@@ -39,10 +39,9 @@ use wasmtime::{Caller, Extern, Linker};
 use wasmtime_wasi::I32Exit;
 
 use crate::{
-    Grant, Grants, RunError, resolve::open_exactly, signals::Signals, unit::Budget, view::View,
+    Grant, Grants, RunError, budget::Budget, resolve::open_exactly, signals::Signals, view::View,
 };
-pub(crate) use descriptors::Descriptor;
-use descriptors::{Descriptors, Rights, Role};
+use descriptors::{Descriptor, Descriptors, Rights, Role};
 use memory::Memory;
 use socket::Listener;
 
@@ -154,7 +153,7 @@ fn open_root(view: &View) -> Result<Descriptor, RunError> {
     Ok(Descriptor::new(fd, Role::Root, Rights::READ).named("/"))
 }
 
-pub(crate) fn open_null() -> Result<OwnedFd, Errno> {
+fn open_null() -> Result<OwnedFd, Errno> {
     fs::open(std::path::Path::new("/dev/null"), OFlags::RDWR | OFlags::CLOEXEC, Mode::empty())
 }
 

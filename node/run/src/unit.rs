@@ -3,7 +3,6 @@
 //! All of them stay in the process group of the first one, so that the terminal's signals and its
 //! job control reach each. The groups and sessions that programs see exist only in a shared table.
 
-mod budget;
 mod shared_set;
 
 use std::{
@@ -22,15 +21,16 @@ use platform::{
     },
 };
 
-use crate::signals::{SIGKILL, SIGTERM};
-pub(crate) use budget::Budget;
 pub(crate) use shared_set::SharedSet;
+
+pub(crate) const SIGKILL: i32 = 9;
+pub(crate) const SIGTERM: i32 = 15;
 
 /// Maximum number of processes of a run, including those that nobody has waited for.
 pub const PROCESSES_MAX: usize = 1024;
 
 /// The memory of a run, as a multiple of that of one process. Any single process can still fork.
-const MEMORY_FACTOR: u64 = 2;
+pub(crate) const MEMORY_FACTOR: u64 = 2;
 
 /// The time that the other processes get to end by themselves, and again after `SIGTERM`.
 const END_TIMEOUT: Duration = Duration::from_secs(1);
@@ -87,7 +87,7 @@ impl Process<'_> {
 struct Shared {
     facts: &'static AtomicI64,
     table: &'static [[AtomicI64; 3]],
-    /// A pipe that closes when the last process has ended, whoever its parent is by then.
+    /// A pipe that closes when the last process has ended, even after its parent.
     presence_reader: OwnedFd,
     presence_writer: Mutex<Option<OwnedFd>>,
 }
@@ -148,6 +148,16 @@ impl Unit {
 
     fn memory(&self) -> &AtomicI64 {
         self.own().map_or(&self.own_memory, |own| own.memory)
+    }
+
+    /// Changes the memory of this process by some bytes. Fails if the run then has too much.
+    pub(crate) fn add_memory(
+        &self,
+        bytes: i64,
+        process_limit: u64,
+    ) -> std::result::Result<(), Limit> {
+        self.memory().fetch_add(bytes, SeqCst);
+        if bytes > 0 { self.check_memory(process_limit) } else { Ok(()) }
     }
 
     /// Creates the parts that children share, unless they exist.

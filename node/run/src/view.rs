@@ -9,6 +9,7 @@ mod child;
 mod identities;
 mod links;
 pub(crate) mod notices;
+mod projects;
 mod refusals;
 mod scratch;
 mod spellings;
@@ -36,8 +37,9 @@ use crate::{
     unit::{Fact, Unit},
 };
 pub(crate) use arguments::paths_in;
+pub use notices::Refusal;
 pub(crate) use refusals::INCOMPLETE;
-pub use refusals::{Missed, Refusal};
+pub use refusals::Missed;
 pub use spellings::Ambiguous;
 pub(crate) use target::{Stream, Target, Use};
 
@@ -99,6 +101,8 @@ pub struct View {
     about_machine: Vec<PathBuf>,
     /// `true` after an argument such as `..` or `../*`, which may grant nothing.
     names_ancestor: bool,
+    /// `true` if the user has granted all files.
+    has_everything: bool,
     /// Directories that no grant applies to.
     hidden: Vec<PathBuf>,
     /// The directories and symlinks on the way to hidden files. Moving any of them would expose the
@@ -118,6 +122,8 @@ pub struct View {
     temporary: Option<Arc<scratch::Temporary>>,
     /// The claims that the current call may have left without a file.
     unsettled: Mutex<BTreeSet<PathBuf>>,
+    /// The paths that the user has granted for writing, even if a wider grant covers them.
+    named: BTreeSet<PathBuf>,
     linked_pins: OnceLock<pins::Linked>,
     pub(crate) unit: Arc<Unit>,
     audience: Arc<notices::Audience>,
@@ -190,6 +196,7 @@ impl View {
         self.granted.extend(roots.map(|root| (root.into(), Level::Write)));
         self.about_machine.push("/proc".into());
         self.user_home = None;
+        self.has_everything = true;
     }
 
     /// Notes the variables that a file reads, if the program may run it. Python only looks at the
@@ -323,7 +330,7 @@ impl View {
             if purpose.changes()
                 && let Target::File { path, .. } = &target
             {
-                self.check_pins(path, purpose)?;
+                self.check_project_file(path, purpose)?;
                 self.check_change(path, purpose)?;
             }
             target.spelled(text)

@@ -1,4 +1,4 @@
-// GNU's `timeout`. That of BusyBox leaves a daemon behind, and has other exit codes.
+// GNU's `timeout`. That of BusyBox starts a daemon, and has other exit codes.
 #include "libbb.h"
 
 #include <spawn.h>

@@ -79,7 +79,7 @@ class Unit(Installed):
             self.assertEqual(done.stderr.count(hint), 1, done.stderr[-999:])
 
     def test_new_files_belong_to_all_processes(self):
-        script = "gzip -k $0 && mv $0.gz $0.1.gz; name=$(mktemp /tmp/assize-test.XXXXXX); echo b >$name; cat $name; rm $name"
+        script = "gzip -k $0 && mv $0.gz $0.1.gz; echo b >$0.new; cat $0.new"
         self.prints(f"echo a >../log; busybox sh -c '{script}' ../log; zcat ../log.1.gz", "b a")
 
     def test_spawn_gives_the_child_its_attributes(self):
@@ -90,7 +90,10 @@ class Unit(Installed):
 
     def test_refusal_survives_the_death_of_its_process(self):
         self.shell("echo a >../secret; seq 200000 >rows")
-        for command in ["cat ../secret rows | head -1", "(cat ../secret; cat ../secret) 2>&- & wait", "sh -c 'cat ../secret; kill -9 $$'"]:
+        for command in [
+            "cat ../secret rows | head -1", "(cat ../secret; cat ../secret) 2>&- & wait",
+            "sh -c 'read a <../secret; kill -9 $$'",
+        ]:
             (self.here / "command").write_text(command)
             done = self.shell("""awk 'BEGIN { system("sh command") }'""", 74)
             self.assertEqual([done.stderr.count(text) for text in ["has no access", "if you trust"]], [1, 1], done)

@@ -44,7 +44,8 @@ class Withheld(Installed):
         self.prints("MODE=fast make", "fast unknown")
 
     def test_search_for_a_native_command_stops_the_run(self):
-        for command in ["command -v git", "which git", "type git", "[ -x /usr/bin/git ]", "git 2>&-", "env git", "echo | xargs git"]:
+        for command in ["command -v git", "which git", "type git", "[ -x /usr/bin/git ]", "git 2>&-", "env git",
+                        "echo | xargs git"]:
             self.makefile(f"target:\n\t@{{ {command}; }} >$@ || true")
             self.assertIn("only as a native program", self.shell("make", 74).stderr)
             self.assertFalse((self.here / "target").exists(), command)

@@ -151,6 +151,27 @@ fn no_program_changes_pins() {
 }
 
 #[test]
+fn build_file_and_git_can_be_changed_only_by_name() {
+    let shell = Shell::with("x", &intruder());
+    shell.ok("mkdir -p work/{.git/hooks,sub}; touch work/build.jsonnet");
+    for (args, call, expected) in [
+        ("", "wbuild.jsonnet", PERM),
+        (".", "obuild.jsonnet", PERM),
+        ("sub", "wsub/build.jsonnet", PERM),
+        ("", "w.git/hooks/pre-commit", PERM),
+        ("", "wsub/.git", PERM),
+        ("", "m.git", PERM),
+        ("", "rbuild.jsonnet", 0),
+        ("build.jsonnet", "obuild.jsonnet", 0),
+        (".git/hooks", "w.git/hooks/pre-commit", 0),
+        (".git/COMMIT_EDITMSG", "w.git/COMMIT_EDITMSG", 0),
+        (".git/COMMIT_EDITMSG", "w.git/config", PERM),
+    ] {
+        shell.fails(&format!("cd work; printf {call} | x {args}"), expected, "");
+    }
+}
+
+#[test]
 fn renamed_and_chained_symlinks_grant_nothing() {
     let shell = Shell::with("x", &intruder());
     shell.ok("mkdir -p work/d other; touch other/a; ln -s ../other work/vault; ln -s ../../other work/d/in");

@@ -60,6 +60,19 @@ impl Family {
     }
 }
 
+/// Gives this process the streams that a parent has passed. A component ignores the rights of a
+/// descriptor, so it gets none that the parent could not have used in the same direction.
+pub(crate) fn adopt_streams(inherited: &[(u32, Descriptor)]) -> Result<()> {
+    crate::screen::remember_stderr()?;
+    let null = super::open_null()?;
+    for number in 0..3 {
+        let passed = inherited.iter().rfind(|(given, _)| *given == number);
+        let usable = passed.filter(|(_, descriptor)| descriptor.serves_as(number));
+        children::redirect(number, usable.map_or(&null, |(_, descriptor)| &descriptor.fd))?;
+    }
+    Ok(())
+}
+
 impl Call<'_> {
     fn commands(&self) -> Result<(Arc<Commands>, Arc<View>)> {
         let both = self.guest.family.commands.clone().zip(self.guest.view.clone());

@@ -47,7 +47,7 @@ impl Rights {
 
 #[derive(Debug)]
 pub(crate) struct Descriptor {
-    pub(crate) fd: OwnedFd,
+    pub(super) fd: OwnedFd,
     pub(super) role: Role,
     pub(super) rights: Rights,
     /// `true` once the program has used this descriptor for a lock.
@@ -99,7 +99,7 @@ impl Descriptor {
     }
 
     /// Returns `true` if the program may use this descriptor in the direction of a standard stream.
-    pub(crate) fn serves_as(&self, number: u32) -> bool {
+    pub(super) fn serves_as(&self, number: u32) -> bool {
         let has_right = if number == 0 { self.rights.reads } else { self.rights.writes };
         has_right && self.file_type() != FileType::Directory
     }

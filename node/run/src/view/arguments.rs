@@ -240,6 +240,9 @@ impl View {
             return false;
         }
         self.passages.extend(visited);
+        if writable {
+            self.named.insert(path.into());
+        }
         let level = Level::new(writable);
         let is_new = self.access(path) < Some(level);
         if is_new {

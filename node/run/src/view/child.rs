@@ -56,6 +56,8 @@ impl View {
             link_records: self.link_records.clone(),
             temporary: self.temporary.clone(),
             unsettled: Default::default(),
+            named: self.named.clone(),
+            has_everything: self.has_everything,
             linked_pins: Default::default(),
             unit: self.unit.clone(),
             audience: self.audience.clone(),

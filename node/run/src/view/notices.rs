@@ -8,11 +8,21 @@ use std::{
     sync::{Mutex, OnceLock},
 };
 
-use super::{Refusal, View, locked};
+use super::{View, locked};
 use crate::unit::{Fact, Limit};
 
 /// Maximum number of notices of one kind in a run.
 const NOTICES_MAX: usize = 3;
+
+/// A file that a program could not use, although a native one could.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Refusal {
+    pub path: PathBuf,
+    pub writes: bool,
+    /// `false` for the files of Assize itself.
+    pub can_be_granted: bool,
+}
 
 /// An event that the user should know of.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,7 +116,7 @@ impl View {
         if let Some(listener) = self.audience.listener.get() {
             let waiting = std::mem::take(&mut *locked(&self.audience.waiting));
             if !waiting.is_empty() {
-                crate::streams::with_own_stderr(|| waiting.iter().for_each(listener));
+                crate::screen::with_own_stderr(|| waiting.iter().for_each(listener));
             }
         }
     }
@@ -116,7 +126,7 @@ impl View {
         locked(&self.audience.waiting).clear();
     }
 
-    /// Tells what remains to be told when this process ends. The first process speaks for the run.
+    /// Gives the last notices of this process, which is ending. The first process speaks for the run.
     pub(crate) fn conclude(&self) {
         if self.unit.is_first() {
             self.disguised().into_iter().for_each(|path| self.tell(Notice::Disguised(path)));

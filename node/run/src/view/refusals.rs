@@ -10,9 +10,11 @@ use std::{
 
 use platform::{paths::OWN_PROCESS, posix::io::Errno};
 
-use super::{Level, Use, View, locked, notices::Notice};
+use super::{
+    Level, Use, View, locked,
+    notices::{Notice, Refusal},
+};
 use crate::{
-    pins,
     resolve::resolve,
     script::Variables,
     unit::{Fact, Limit},
@@ -32,16 +34,6 @@ const SETTINGS: [&str; 2] = ["/etc", "/var"];
 
 /// Common libraries try these at every start, and do well without them.
 const UNREPORTED: [&str; 3] = ["/etc/gitconfig", "/etc/xml/catalog", OWN_PROCESS];
-
-/// A file that a program could not use, although a native one could.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Refusal {
-    pub path: PathBuf,
-    pub writes: bool,
-    /// `false` for the files of Assize itself.
-    pub can_be_granted: bool,
-}
 
 /// The refusals of a run, other than those of files.
 #[derive(Debug, Clone, Default)]
@@ -213,17 +205,6 @@ impl View {
         refusals.missed.unknown_variables |= asked.unknown;
     }
 
-    /// Fails for the files that say which programs a project uses, whatever is granted.
-    pub(super) fn check_pins(&self, path: &Path, purpose: Use) -> Result<(), Errno> {
-        let moves = purpose == Use::Move;
-        let linked = self.linked_pins.get_or_init(|| pins::Linked::above(&self.current));
-        let is_pin = pins::is_pin(path) || linked.covers(path, moves);
-        let found = is_pin.then(|| path.into()).or_else(|| moves.then(|| pins::below(path))?);
-        let Some(pin) = found else { return Ok(()) };
-        self.lose(Notice::Pins(pin));
-        Err(Errno::PERM)
-    }
-
     /// Fails for a file that is older than the run, if the script lacks a variable.
     pub(super) fn check_change(&self, path: &Path, purpose: Use) -> Result<(), Errno> {
         let mut refusals = locked(&self.refusals);
@@ -327,6 +308,11 @@ impl View {
     fn is_granted_link(&self, path: &Path) -> bool {
         path.is_symlink()
             && resolve(path, false, |_| true).is_ok_and(|link| self.access(&link).is_some())
+    }
+
+    pub(super) fn refuse_change(&self, path: &Path) -> Errno {
+        self.refuse(path.into(), true, Weight::Loss);
+        Errno::PERM
     }
 
     fn refuse(&self, path: PathBuf, writes: bool, weight: Weight) {

@@ -1,12 +1,12 @@
 //! Counts the memory of a program against its own limit, and against that of its run.
 
-use std::sync::{Arc, atomic::Ordering::SeqCst};
+use std::sync::Arc;
 
 use exec::{Abort, Limiter};
 use sandbox::wasi::End;
 use wasmtime::{ResourceLimiter, Result};
 
-use crate::{Grants, View};
+use crate::{Grants, View, unit::MEMORY_FACTOR};
 
 pub(crate) struct Budget {
     pub(crate) own: Limiter,
@@ -26,11 +26,9 @@ impl Budget {
     fn count(&mut self, bytes: usize) -> Result<()> {
         let Some(view) = &self.view else { return Ok(()) };
         self.counted += bytes as i64;
-        view.unit.memory().fetch_add(bytes as i64, SeqCst);
-        view.unit.check_memory(self.limit).map_err(|limit| {
+        view.unit.add_memory(bytes as i64, self.limit).map_err(|limit| {
             view.reach(limit);
-            End::Abort(Abort::Memory { limit: self.limit.saturating_mul(super::MEMORY_FACTOR) })
-                .into()
+            End::Abort(Abort::Memory { limit: self.limit.saturating_mul(MEMORY_FACTOR) }).into()
         })
     }
 }
@@ -69,7 +67,7 @@ impl ResourceLimiter for Budget {
 impl Drop for Budget {
     fn drop(&mut self) {
         if let Some(view) = &self.view {
-            view.unit.memory().fetch_sub(self.counted, SeqCst);
+            let _ = view.unit.add_memory(-self.counted, self.limit);
         }
     }
 }
