@@ -37,7 +37,8 @@ const CONSTANTS: &str = "
     cli/web/src/site/manual FILE_BYTES_MAX
     cli/web/src/site/manual TOTAL_BYTES_MAX
 
-    node/bom/src/osv/record BYTES_MAX
+    node/bom/src/osv/input BYTES_MAX
+    node/bom/src/osv/accepted BYTES_MAX
     node/fetch/src/npm PACKAGE_BYTES_MAX
     node/fetch/src/pypi PAGE_BYTES_MAX
     node/fetch/src/debian INDEX_BYTES_MAX
@@ -58,6 +59,7 @@ const CONSTANTS: &str = "
     cli/src/commands/site/sources EDITABLE_BYTES_MAX
     cli/src/commands/site/packages EDITABLE_FILES_MAX
     node/src/machine/group/pushing COPIED_BYTES_MAX
+    node/eval/src/vendored BYTES_MAX
     node/difference/src/limits ENTRIES_MAX
     node/difference/src/limits COMPARED_FILES_MAX
     node/difference/src/limits NESTED_BYTES_MAX

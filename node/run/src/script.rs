@@ -30,7 +30,7 @@ struct Language {
 const SIGIL: &[&str] = &["$"];
 
 const LANGUAGES: [Language; 9] = [
-    Language { commands: &["ash", "bash", "busybox", "sh"], extensions: &["sh"], accessors: SIGIL },
+    Language { commands: &["ash", "bash", "sh"], extensions: &["sh"], accessors: SIGIL },
     Language {
         commands: &["make"],
         extensions: &["mk", "GNUmakefile", "Makefile", "makefile"],
@@ -115,6 +115,11 @@ impl Script {
         self.reports_lookups.get() == Some(&true)
     }
 
+    /// Returns `true` for make and the shell, but not for the utilities in the same module.
+    pub(crate) fn is_exact(&self) -> bool {
+        self.reports_lookups() && !self.is_searched()
+    }
+
     /// Returns `false` for the code of a make or a shell, unless it is known to report nothing.
     fn is_searched(&self) -> bool {
         self.language.is_none_or(|language| language.accessors != SIGIL)
@@ -142,6 +147,12 @@ impl Script {
 
     fn in_directory(directory: &Path, args: &[OsString], withheld: BTreeSet<String>) -> Self {
         let [command, rest @ ..] = args else { return Self::default() };
+        if let [_, utility, ..] = args
+            && Path::new(command).ends_with("busybox")
+            && !utility.as_encoded_bytes().starts_with(b"-")
+        {
+            return Self::in_directory(directory, rest, withheld);
+        }
         let command = Path::new(command).file_name().unwrap_or_default().to_string_lossy();
         let name = command
             .trim_end_matches(|character: char| character.is_ascii_digit() || character == '.');

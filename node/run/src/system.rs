@@ -147,8 +147,12 @@ pub(crate) fn variables(pairs: &[(String, String)]) -> Vec<OsString> {
 /// Opens the `/` of a program that has a view. The view resolves paths without this descriptor, so
 /// `/dev/null` can replace a directory that cannot be opened.
 fn open_root(view: &View) -> Result<Descriptor, RunError> {
-    let fd =
-        open_exactly(view.current(), OFlags::DIRECTORY, Mode::empty()).or_else(|_| open_null());
+    // A child can start in a directory that it may only pass through, and can pass the descriptor on.
+    let granted =
+        Some(view.current()).filter(|directory| view.shows(directory)).ok_or(Errno::ACCESS);
+    let fd = granted
+        .and_then(|directory| open_exactly(directory, OFlags::DIRECTORY, Mode::empty()))
+        .or_else(|_| open_null());
     let fd = fd.map_err(|error| RunError::Start(std::io::Error::from(error).to_string()))?;
     Ok(Descriptor::new(fd, Role::Root, Rights::READ).named("/"))
 }

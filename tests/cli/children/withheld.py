@@ -53,6 +53,15 @@ class Withheld(Installed):
         self.allow("make", "--without", "*")
         self.prints("make", "absent")
 
+    def test_test_of_a_withheld_file_stops_the_run(self):
+        self.shell("touch ../keep.mk kept")
+        for start, command in [("", "[ -f ../keep.mk ] ||"), ("-include ../keep.mk", ""),
+                               ("", "for a in ../*; do :; done;"), ("A := $(wildcard ../keep.mk)", ""),
+                               ("", "[ -f /etc/passwd ] ||")]:
+            self.makefile(f"{start}\nall:\n\t@{command} rm kept")
+            self.assertIn("has no access", self.shell("make", 74).stderr)
+            self.assertTrue((self.here / "kept").exists(), start + command)
+
     def test_missing_part_of_bash_stops_the_run(self):
         self.makefile("SHELL := /bin/bash\nall:\n\t@mkdir -p d/{a,b}; echo $$(dirname $${BASH_SOURCE[0]}) >made")
         self.assertIn("the shell of BusyBox", self.shell("make", 74).stderr)

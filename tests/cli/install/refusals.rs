@@ -146,7 +146,7 @@ fn no_program_changes_pins() {
         shell.fails(&format!("cd work; printf {call} | x"), PERM, "may not change");
     }
     shell.ok(
-        "cd work; printf rsub/assize-tools.json | x; printf wshared/other | x; printf mplain | x",
+        "cd work; rm loot; printf rsub/assize-tools.json | x; printf wshared/other | x; printf mplain | x",
     );
 }
 

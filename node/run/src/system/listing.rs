@@ -25,7 +25,6 @@ impl Call<'_> {
                 view.note_listing(path);
                 None
             }
-            // A child can start in a directory that it may only pass through.
             (Role::Root, Some(view)) if !view.shows(view.current()) => {
                 return Err(view.refuse_listing(view.current()));
             }

@@ -50,11 +50,11 @@ fn paths_in_values(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path> {
     let value = move |argument: &'_ [u8]| -> Option<std::ops::Range<usize>> {
         let mut start = 0;
         // An option such as `--form=name=@FILE` has two names.
-        while let Some(len) = argument[start..].iter().position(|byte| b"=@".contains(byte))
+        while let Some(len) = argument[start..].iter().position(|byte| b"=@<".contains(byte))
             && is_name(&argument[start..start + len])
         {
             start += len + 1;
-            if argument[start - 1] == b'@' {
+            if argument[start - 1] != b'=' {
                 let len = argument[start..].iter().position(|byte| *byte == b';');
                 return Some(start..len.map_or(argument.len(), |len| start + len));
             }

@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use platform::{paths::OWN_PROCESS, posix::io::Errno};
+use platform::{paths::OWN_PROCESS, posix::io::Errno, shell::search_path};
 
 use super::{
     Level, Use, View, locked,
@@ -244,6 +244,11 @@ impl View {
             return error;
         }
         if let Some(weight) = self.weigh(passed, &path, purpose) {
+            // A script's test of a file cannot fail. A search of the `PATH` goes on to the run's commands.
+            let is_on_path =
+                || path.parent().is_some_and(|parent| search_path().contains(&parent.into()));
+            let is_test = purpose == Use::Inspect && self.script.is_exact() && !is_on_path();
+            let weight = if is_test { Weight::Loss } else { weight };
             self.refuse(if is_granted { passed.into() } else { path }, purpose.changes(), weight);
         }
         if error == Errno::NOENT { Errno::ACCESS } else { error }
@@ -320,6 +325,9 @@ impl View {
         match weight {
             Weight::Routine => {}
             Weight::Reported => self.tell(Notice::File(refusal.clone())),
+            Weight::Loss if self.script.is_exact() && !writes => {
+                self.stop(Notice::LostFile(refusal.clone()));
+            }
             Weight::Loss => self.lose(Notice::LostFile(refusal.clone())),
         }
         let mut refusals = locked(&self.refusals);

@@ -26,7 +26,7 @@ struct Request {
 }
 
 /// The way in which commands reach the `PATH`. An approval holds for only one of them, because
-/// programs can write a build file, but no pins.
+/// programs can write what a build file imports, but no pins.
 #[derive(Clone, Copy)]
 pub(super) enum Route<'r> {
     /// The pins in this directory.

@@ -238,8 +238,8 @@ fn has_build_file() -> Result<bool> {
     Err(ProjectError::Foreign.into())
 }
 
-/// Returns `true` for the home directory and those above it. A program that gets a file there can
-/// write a build file, whose evaluation could read all the user's secrets.
+/// Returns `true` for the home directory and those above it. The evaluation of a build file there
+/// could read all the user's secrets.
 fn contains_home(directory: &Path) -> bool {
     env::home_dir()
         .and_then(|home| home.real().ok())
