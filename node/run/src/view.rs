@@ -265,19 +265,31 @@ impl View {
         }
         let path = literally(self.start(from, text), text, Some(&self.current))?;
         // Another spelling of a hidden path could pass the checks.
-        let is_plain = !IGNORES_CASE
-            && self.ambiguous().is_none()
-            && !self.has_hidden_name(&path)
-            && !is_within(&path, "/dev".as_ref());
-        let is_ordinary = path.parent().is_some_and(|parent| self.is_open_project(parent));
-        let level = match is_ordinary {
-            true => Level::Write,
-            false => self.access(&path).filter(|_| !self.is_hidden(&path))?,
-        };
-        if !is_plain || self.prepare_temporary(&path).is_err() {
+        if IGNORES_CASE || self.ambiguous().is_some() {
             return None;
         }
+        let level = match path.parent().is_some_and(|parent| self.is_ordinary(parent)) {
+            true => Level::Write,
+            false if self.is_hidden(&path) || is_within(&path, "/dev".as_ref()) => return None,
+            false => self.access(&path)?,
+        };
+        self.prepare_temporary(&path).ok()?;
         Some(Target::File { path, writable: level == Level::Write })
+    }
+
+    /// Returns `true` if no entry of a directory is guarded by its name. A walk asks about the same
+    /// directory many times.
+    fn is_ordinary(&self, directory: &Path) -> bool {
+        if locked(&self.identities.last_ordinary).as_os_str() == directory.as_os_str() {
+            return true;
+        }
+        let mut special = self.hidden.iter().map(PathBuf::as_path).chain([Path::new("/dev")]);
+        let is_ordinary = self.is_open_project(directory)
+            && !special.any(|path| is_within(path, directory) || is_within(directory, path));
+        if is_ordinary {
+            *locked(&self.identities.last_ordinary) = directory.into();
+        }
+        is_ordinary
     }
 
     /// Returns `true` for a path in the current directory, if no rule for dotfiles can apply to it.

@@ -27,12 +27,15 @@ pub(super) struct Identities {
     guarded: OnceLock<HashMap<Identity, PathBuf>>,
     /// The earlier results of [`View::usual_name`].
     seen: Mutex<HashMap<OsString, Option<PathBuf>>>,
+    /// The last directory for which [`View::is_ordinary`] has held.
+    pub(super) last_ordinary: Mutex<PathBuf>,
 }
 
 impl Identities {
     /// Forgets all results. After a move, a name can stand for another file.
     pub(super) fn forget(&self) {
         locked(&self.seen).clear();
+        locked(&self.last_ordinary).clear();
     }
 }
 

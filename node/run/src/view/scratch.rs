@@ -14,7 +14,7 @@ use platform::{
     posix::io::{Errno, Result},
 };
 
-use super::{View, has_dot, locked};
+use super::{View, has_dot, is_within, locked};
 use crate::resolve::{last_name, resolve};
 
 /// The prefix of the names that [`View::disguise`] gives to files.
@@ -102,7 +102,7 @@ impl View {
     /// Creates the directory for temporary files if the path `used` is in it.
     pub(super) fn prepare_temporary(&self, used: &Path) -> Result<()> {
         let Some(temporary) =
-            self.temporary.as_ref().filter(|temporary| used.starts_with(&temporary.path))
+            self.temporary.as_ref().filter(|temporary| is_within(used, &temporary.path))
         else {
             return Ok(());
         };
