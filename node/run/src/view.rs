@@ -277,29 +277,22 @@ impl View {
         Some(Target::File { path, writable: level == Level::Write })
     }
 
-    /// Returns `true` if no entry of a directory is guarded by its name. A walk asks about the same
+    /// Returns `true` if all entries of a directory are writable by their names. A walk asks about the same
     /// directory many times.
     fn is_ordinary(&self, directory: &Path) -> bool {
         if locked(&self.identities.last_ordinary).as_os_str() == directory.as_os_str() {
             return true;
         }
         let mut special = self.hidden.iter().map(PathBuf::as_path).chain([Path::new("/dev")]);
-        let is_ordinary = self.is_open_project(directory)
+        let is_ordinary = paths::SETTINGS_IN_HOME.is_empty()
+            && self.user_home.as_deref() != Some(directory)
+            && self.usual_name(directory).is_none()
+            && self.access(directory) == Some(Level::Write)
             && !special.any(|path| is_within(path, directory) || is_within(directory, path));
         if is_ordinary {
             *locked(&self.identities.last_ordinary) = directory.into();
         }
         is_ordinary
-    }
-
-    /// Returns `true` for a path in the current directory, if no rule for dotfiles can apply to it.
-    fn is_open_project(&self, path: &Path) -> bool {
-        let has_no_dotfiles =
-            self.user_home.as_ref().is_none_or(|home| !is_within(home, &self.current));
-        paths::SETTINGS_IN_HOME.is_empty()
-            && has_no_dotfiles
-            && is_within(path, &self.current)
-            && self.usual_name(path).is_none()
     }
 
     /// Resolves and checks a path that a program has passed.
@@ -398,7 +391,13 @@ impl View {
 
     /// Returns the highest access that any grant gives to `path`.
     fn access(&self, path: &Path) -> Option<Level> {
-        if self.is_open_project(path) {
+        let has_no_dotfiles =
+            self.user_home.as_ref().is_none_or(|home| !is_within(home, &self.current));
+        if paths::SETTINGS_IN_HOME.is_empty()
+            && has_no_dotfiles
+            && is_within(path, &self.current)
+            && self.usual_name(path).is_none()
+        {
             return Some(Level::Write);
         }
         let is_module = |at: &Path| {
