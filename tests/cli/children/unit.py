@@ -53,7 +53,8 @@ class Unit(Installed):
             self.wait_until(lambda child=child: not is_running(child))
 
     def test_ctrl_c_ends_a_child_that_hides_from_it(self):
-        (self.here / "Makefile").write_text("all:\n\t@timeout 0 sh -c 'trap \"\" INT; echo $$$$ >id; exec sleep 1000'\n")
+        (self.here / "child").write_text('trap "" INT; echo $$ >id; exec sleep 1000')
+        (self.here / "Makefile").write_text("all:\n\t@timeout 0 sh child\n")
         first, terminal = pty.fork()
         if not first:
             os.chdir(self.here)
