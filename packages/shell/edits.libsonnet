@@ -28,10 +28,25 @@ local bash = [
     else for (; argp; argp = argp->narg.next) expandarg(
   |||],
   ['\t\tash_msg("%s: %s", name, errmsg(e, "not found"));', '\t\trefuse_command_of_bash(name); ash_msg("%s: %s", name, errmsg(e, "not found"));'],
+  ['if (iflag && funcline == 0 && argc > 0)', 'if ((is_bash() || (iflag && funcline == 0)) && argc > 0)'],
+  ['\t\tstatus = (*cmd->builtin)(argc, argv);', |||
+    {
+      refuse_option_of_bash(argv), status = (*cmd->builtin)(argc, argv);
+      if (status > 1 && !strcmp(*argv, "[[")) refuse_for_bash("this form of [[ ]]");
+    }
+  |||],
+  ['\n again:\n\tvarlen = varvalue(', '\n\tif (!(flag & EXP_DISCARD)) refuse_substitution_of_bash(var, subtype, p);\n again:\n\tvarlen = varvalue('],
+  ['static void FAST_FUNC\nevalbackcmd(', 'static void refuse_for_bash(const char *);\nstatic void FAST_FUNC\nevalbackcmd('],
+  ['\tresult->jp = NULL;', '\tresult->jp = NULL; if (n && n->type == NCMD && !n->ncmd.args && n->ncmd.redirect) refuse_for_bash("$(<FILE)");'],
+  ['\tp = strchr(C_escapes, c);', |||
+    if (c == 'e' || c == 'E') return '\033';
+    if (c == 'u' || c == 'U' || c == 'c') refuse_for_bash("this escape in $''");
+    p = strchr(C_escapes, c);
+  |||],
   ['raise_error_syntax("bad substitution");', '{ refuse_for_bash("this form of ${}"); raise_error_syntax("bad substitution"); }'],
   ['\t\tn1->type = NSUBSHELL;', "\t\tif (pgetc() == '(') refuse_for_bash(\"(( ))\");\n\t\tpungetc(); n1->type = NSUBSHELL;"],
   ['\t\t\t*rpp = n = redirnode;', '\t\t\tif (double_brackets_flag) refuse_for_bash("< and > in [[ ]]");\n\t\t\t*rpp = n = redirnode;'],
-  ["\t\t\tUSTPUTC('$', out);", "\t\t\t{ if (c == '[') refuse_for_bash(\"$[ ]\"); USTPUTC('$', out); }"],
+  ["\t\t\tUSTPUTC('$', out);", "\t\t\t{ if (c == '[') refuse_for_bash(\"$[ ]\"); if (c == '\"' && synstack->syntax == BASESYNTAX) refuse_for_bash(\"translated strings\"); USTPUTC('$', out); }"],
 ];
 
 {
@@ -57,6 +72,8 @@ local bash = [
     ['e = exception_type;\n\t\ts = state;', 'e = exception_type; s = state; if (e != EXEND) setvar0("ENDED_EARLY", "1");'],
     // As in other shells, `set -e` covers the redirection of a compound command.
     ['(n->nredir.n, flags & EV_TESTED);\n\t\t}', '(n->nredir.n, flags & EV_TESTED); } else checkexit = ~flags & EV_TESTED;'],
+    // The last command of a script replaces the shell, and would ignore the signal too.
+    ['from its parent". */\n\t\t\tnew_act = S_IGN;', '*/ if (iflag) new_act = S_IGN;'],
     // Only a builtin can signal the shell.
     ['#if JOBS\n\t{ BUILTIN_REGULAR       "jobs"    , jobscmd    },', '#if 1\n#define killcmd kill_main'],
   ] + variablesOfShell + bash,
@@ -72,8 +89,12 @@ local bash = [
   // The first write to stdout sets this error.
   'coreutils/printf.c': [['*conv_err |= errno;', '*conv_err |= errno && errno != ENOTTY;']],
   'procps/kill.c': [['ENABLE_KILLALL5', '0'], ['ENABLE_KILLALL', '0']],
-  // make compares nanoseconds.
-  'libbb/copy_file.c': [['times[0].tv_usec = 0', 'times[0].tv_usec = source_stat.st_mtim.tv_nsec / 1000']],
+  'libbb/copy_file.c': [
+    // make compares nanoseconds.
+    ['times[0].tv_usec = 0', 'times[0].tv_usec = source_stat.st_mtim.tv_nsec / 1000'],
+    // An existing file keeps its links and its mode.
+    ['if (ENABLE_FEATURE_NON_POSIX_CP || (flags & FILEUTILS_INTERACTIVE)) {', 'if (flags & FILEUTILS_INTERACTIVE) {'],
+  ],
 
   // In each of these cases, BusyBox would give another result than GNU's utility, and report success.
   'coreutils/date.c': [
@@ -83,6 +104,7 @@ local bash = [
   'coreutils/install.c': [
     ['get_ug_id(uid_str, xuname2uid)', 'owner_id(uid_str, 0)'],
     ['get_ug_id(gid_str, xgroup2gid)', 'owner_id(gid_str, 1)'],
+    ['FILEUTILS_DEREFERENCE | FILEUTILS_FORCE;', 'FILEUTILS_DEREFERENCE | FILEUTILS_FORCE | FILEUTILS_RMDEST;'],
   ],
   'coreutils/sort.c': [['/* global b strips', 'if (opts & FLAG_u) option_mask32 |= FLAG_s; /*']],
   'coreutils/stat.c': [

@@ -111,8 +111,11 @@ function(assize, packages)
               assize_miss_variable (name, length);
             if (v && (!is_parent || !v->private_var)) return
           |||],
+          ['  if (variable_changenum != last_changenum &&', '  if (streq (var->name, ".VARIABLES")) assize_miss_variable ("", 0);\n  if (variable_changenum != last_changenum &&'],
           ['#endif /* VMS */\n\n  return 0;', '#endif\n  if (length) assize_miss_variable (name, length);\n  return 0;'],
         ],
+        // A look at these directories at each start would count as one by the Makefile.
+        'src/read.c': [['#ifndef _AMIGA\n    "/usr/gnu/include",', '#if 0']],
         'src/expand.c': [['  if (!set)\n    return initialize', '  if (!set)\n    return assize_miss_variable (name, length), initialize']],
       },
       flags+:: ['-DHAVE_CONFIG_H'],

@@ -38,6 +38,7 @@ fn without_hint(name: &Name, command: &str) -> String {
 fn native_hint(name: &Name, command: &str) -> String {
     let advice = match command {
         "sh" => "for a shell and its utilities, run `assize install busybox`".into(),
+        "assize" => "run that step outside it".into(),
         other => format!("look for it with `assize search {}`", quote(other)),
     };
     format!("`{name}` needs `{command}`, which exists only as a native program; {advice}")
@@ -60,6 +61,11 @@ pub fn hints(name: &Name, notice: &Notice) -> Vec<String> {
         Notice::Pins(path) => format!(
             "`{name}` may not change `{}`, because Assize takes a project's programs from such files",
             path.display()
+        ),
+        Notice::Obeyed(path) => format!(
+            "`{name}` may not change `{}`, because later commands obey it; name the file in an argument, or run `assize allow {name} --write {}`",
+            path.display(),
+            quote(&path.to_string_lossy())
         ),
         Notice::Protected(path) => format!(
             "`{name}` may not change `{}`, because its script lacks a variable",
@@ -91,7 +97,9 @@ pub fn hints(name: &Name, notice: &Notice) -> Vec<String> {
         Notice::Leftovers => format!(
             "`{name}` has left processes in the background, which have been ended; let its script `wait` for them"
         ),
-        Notice::Stopped => format!("`{name}` has been stopped before it could go on without that"),
+        Notice::Stopped => {
+            format!("`{name}` has been stopped, so that its script cannot act on the refusal")
+        }
         Notice::Incomplete => "the result may be incomplete, so the exit code is not 0".into(),
         Notice::Grantable => format!(
             "if you trust it with all your files and variables, run `assize allow {name} --all`"

@@ -185,6 +185,15 @@ pub(crate) fn restrict(linker: &mut Linker<Guest>, files: &Arc<dyn Files>) -> Re
             guest.with_granted(files, fd, Read, |guest, fd| guest.filesystem().read_directory(fd));
         "set-times"(fd: Fd, read: NewTimestamp, written: NewTimestamp) =>
             guest.with_granted(files, fd, Write, |guest, fd| guest.filesystem().set_times(fd, read, written));
+    }
+    restrict_streams(linker)
+}
+
+/// Lets pipes and devices work, in the direction for which they were opened.
+fn restrict_streams(linker: &mut Linker<Guest>) -> Result<()> {
+    let mut interface = linker.allow_shadowing(true).instance(INTERFACE)?;
+    let nothing = Arc::new(());
+    define! { interface nothing guest:
         "read"(fd: Fd, len: u64, at: u64) => {
             guest.pipe(&fd, false)?;
             guest.filesystem().read(fd, len, at)

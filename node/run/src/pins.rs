@@ -6,7 +6,10 @@ use std::{
 };
 
 use access::internal::{PIN_FILES, TOOLS_DIRECTORY, TOOLS_FILE, is_pin_name};
-use platform::paths::folded;
+use platform::{
+    paths::folded,
+    posix::fs::{Stat, stat},
+};
 
 use crate::resolve::trace;
 
@@ -41,11 +44,13 @@ pub(crate) fn below(top: &Path) -> Option<PathBuf> {
     None
 }
 
-/// The paths through which the pins of a directory and its parents lead, if they are symlinks.
+/// The paths through which the pins of a directory and its parents lead, if they are links.
 #[derive(Debug, Default)]
 pub(crate) struct Linked {
     targets: Vec<PathBuf>,
     passages: Vec<PathBuf>,
+    /// The attributes of the pins that have further hard links.
+    shared: Vec<Stat>,
 }
 
 impl Linked {
@@ -54,8 +59,11 @@ impl Linked {
         for project in directory.ancestors() {
             let tools = fs::read_dir(project.join(TOOLS_DIRECTORY)).into_iter().flatten().flatten();
             let pins = PIN_FILES.map(|name| project.join(name)).into_iter();
-            let links = pins.chain(tools.map(|entry| entry.path())).filter(|pin| pin.is_symlink());
-            for (target, visited) in links.filter_map(|link| trace(&link)) {
+            let pins = Vec::from_iter(pins.chain(tools.map(|entry| entry.path())));
+            let files = pins.iter().filter(|pin| pin.is_file()).flat_map(|pin| stat(pin));
+            linked.shared.extend(files.filter(|pin| pin.st_nlink > 1));
+            let links = pins.iter().filter(|pin| pin.is_symlink());
+            for (target, visited) in links.filter_map(|link| trace(link)) {
                 linked.targets.push(target);
                 linked.passages.extend(visited);
             }
@@ -65,7 +73,11 @@ impl Linked {
 
     /// Returns `true` if a change of the path, or else only a move, would change some pins.
     pub(crate) fn covers(&self, path: &Path, moves: bool) -> bool {
-        self.targets.iter().any(|target| path.starts_with(target))
+        let is_same = |pin: &Stat| {
+            stat(path).is_ok_and(|file| (file.st_dev, file.st_ino) == (pin.st_dev, pin.st_ino))
+        };
+        (!moves && self.shared.iter().any(is_same))
+            || self.targets.iter().any(|target| path.starts_with(target))
             || (moves && self.passages.iter().any(|passage| passage == path))
     }
 }

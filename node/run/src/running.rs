@@ -5,7 +5,7 @@ use std::{
     io,
     net::IpAddr,
     path::{Path, PathBuf},
-    sync::{Arc, Once},
+    sync::{Arc, Once, atomic::Ordering::SeqCst},
 };
 
 use exec::{load_compiled, load_component, stack_bytes, trap_message};
@@ -138,6 +138,7 @@ impl Running {
         if let Some(view) = &self.grants.view {
             let reports_lookups = module.get_export(REPORTS_LOOKUPS).is_some();
             view.begin_module(&self.args, reports_lookups);
+            self.signals.is_make.store(view.script.is_make(), SeqCst);
             if reports_lookups && self.grants.env.iter().all(|(name, _)| name != "PATH") {
                 env.push(format!("PATH={}", DIRECTORIES.join(":")).into());
             }

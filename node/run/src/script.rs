@@ -120,6 +120,10 @@ impl Script {
         self.reports_lookups() && !self.is_searched()
     }
 
+    pub(crate) fn is_make(&self) -> bool {
+        self.language.is_some_and(|language| language.commands == ["make"])
+    }
+
     /// Returns `false` for the code of a make or a shell, unless it is known to report nothing.
     fn is_searched(&self) -> bool {
         self.language.is_none_or(|language| language.accessors != SIGIL)

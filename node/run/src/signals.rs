@@ -61,6 +61,8 @@ pub(crate) struct Signals {
     /// The signals that an earlier program of this process has blocked, and those that have arrived.
     held: AtomicU32,
     held_pending: AtomicU32,
+    /// `true` while this process runs make.
+    pub(crate) is_make: AtomicBool,
     /// `true` once the `SIGTERM` of a stopped run has gone to a handler.
     had_handler: AtomicBool,
     /// `true` once a thread has begun to end this process.
@@ -161,13 +163,14 @@ impl Signals {
         self.watcher.get().is_some_and(|watcher| watcher.view.unit.holds(Fact::Stopped))
     }
 
-    /// Ends the program if its run has been stopped. A handler of `SIGTERM` gets some time first, in
-    /// which make removes its unfinished targets.
+    /// Ends the program if its run has been stopped. Only make gets some time first, in which it
+    /// removes its unfinished targets. After another handler of `SIGTERM`, a script would go on.
     pub(crate) fn heed_stop(self: &Arc<Self>) {
         if !self.is_stopped() {
             return;
         }
-        let is_handled = self.dispositions[SIGTERM as usize].load(SeqCst) == HANDLE;
+        let is_handled =
+            self.is_make.load(SeqCst) && self.dispositions[SIGTERM as usize].load(SeqCst) == HANDLE;
         if !is_handled && !self.had_handler.load(SeqCst) {
             self.take_default_action(SIGTERM);
         }

@@ -34,7 +34,7 @@ use crate::{
     Grant, pins,
     resolve::{literally, resolve, trace},
     script::Script,
-    unit::{Fact, Unit},
+    unit::Unit,
 };
 pub(crate) use arguments::paths_in;
 pub use notices::Refusal;
@@ -95,6 +95,8 @@ pub struct View {
     /// The program's arguments, joined by spaces.
     command_line: String,
     pub(crate) script: Script,
+    /// `true` if make or the shell is among the ancestors of the program.
+    is_below_script: bool,
     /// The directory in which an interpreter may read the modules of its script.
     modules: Option<PathBuf>,
     /// The granted paths in `/proc`, whose symlinks are not resolved.
@@ -122,7 +124,7 @@ pub struct View {
     temporary: Option<Arc<scratch::Temporary>>,
     /// The claims that the current call may have left without a file.
     unsettled: Mutex<BTreeSet<PathBuf>>,
-    /// The paths that the user has granted for writing, even if a wider grant covers them.
+    /// The paths at or below which the user has asked for changes, even if a wider grant covers them.
     named: BTreeSet<PathBuf>,
     linked_pins: OnceLock<pins::Linked>,
     pub(crate) unit: Arc<Unit>,
@@ -305,9 +307,7 @@ impl View {
     ) -> Result<Target> {
         let follow = purpose.follows(text, follows)?;
         let path = self.start(from, text).join(text);
-        if purpose == Use::Write && self.unit.holds(Fact::Stopped) {
-            Err(Errno::ACCESS)
-        } else if from.is_some_and(|directory| self.is_mounted(directory)) {
+        if from.is_some_and(|directory| self.is_mounted(directory)) {
             self.mounted(&path, follow, purpose)?.spelled(text)
         } else if let Some(number) = stdio_number(&path) {
             Ok(Target::Stdio(number))

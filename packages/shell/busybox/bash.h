@@ -6,7 +6,9 @@ static int is_bash(void) { return *applet_name == 'b'; }
 static void refuse_for_bash(const char *feature) {
   if (!is_bash()) return;
   assize_miss_feature(feature);
-  ash_msg_and_raise_error("this is not GNU Bash, and lacks %s", feature);
+  ash_msg("this is not GNU Bash, and lacks %s", feature);
+  // An ordinary error would end only a builtin.
+  exitstatus = 2, raise_exception(EXEXIT);
 }
 
 // `name` ends at `=` or at a NUL.
@@ -29,6 +31,35 @@ static void refuse_command_of_bash(const char *name) {
 static void refuse_variable_of_bash(const char *name) {
   refuse_if_listed(name, "BASH\0BASHOPTS\0BASHPID\0BASH_COMMAND\0BASH_LINENO\0BASH_REMATCH\0BASH_SOURCE\0BASH_SUBSHELL\0"
                          "BASH_VERSINFO\0EUID\0GROUPS\0HOSTTYPE\0MACHTYPE\0OSTYPE\0PIPESTATUS\0SECONDS\0SHELLOPTS\0SRANDOM\0UID\0");
+}
+
+// Returns 1 if an option before the first operand has one of some letters.
+static int has_option(char **argv, const char *letters) {
+  while (*++argv && **argv == '-' && strcmp(*argv, "--")) {
+    if (strpbrk(*argv, letters)) return 1;
+  }
+  return 0;
+}
+
+// An unknown option only fails, or is taken for an operand.
+static void refuse_option_of_bash(char **argv) {
+  static const char *const OPTIONS[][3] = {
+      {"export", "f", "export -f"},      {"local", "Aagilnrux", "options of local"}, {"printf", "v", "printf -v"},
+      {"read", "Naei", "this form of read"}, {"readonly", "Aaf", "options of readonly"}, {"type", "Paft", "options of type"},
+  };
+  for (int n = 0; n < ARRAY_SIZE(OPTIONS); n++) {
+    if (!strcmp(*argv, OPTIONS[n][0]) && has_option(argv, OPTIONS[n][1])) refuse_for_bash(OPTIONS[n][2]);
+  }
+  if (!strcmp(*argv, "printf") && argv[1] && strstr(argv[1], "%q")) refuse_for_bash("%q");
+}
+
+// `operand` follows the operator of a substitution.
+static void refuse_substitution_of_bash(const char *name, int subtype, const char *operand) {
+  if ((*name == '@' || *name == '*') && subtype >= VSTRIMRIGHT) refuse_for_bash("operations on each of $@");
+  if (subtype == VSREPLACE && (*operand == '#' || *operand == '%')) refuse_for_bash("${A/#} and ${A/%}");
+  for (const char *value = subtype == VSSUBSTR ? lookupvar(name) : NULL; value && *value; value++) {
+    if (*value & 128) refuse_for_bash("${A:N} for text other than ASCII");
+  }
 }
 
 // Returns the end of the character, the quoted text or the substitution at which a parsed word continues.

@@ -53,7 +53,10 @@ in_bash '1 2 3 08 09 10 e c a -1 0 {1..a}' 'echo {1..3} {08..10} {e..a..2} {-1..
 in_bash '1a4 124 134 p,q r' 'echo $(echo 1){a,$(echo 2),$((1 + 2))}$(echo 4) {${u:-p,q},r}'
 in_bash 'x.a x.o' 'mkdir braces; cd braces; touch x.{o,a,c}; for f in *.{a,o}; do echo $f; done'
 in_bash '0 1 0 0' 'v="a b"; [[ $v == a* ]]; echo $?; [[ $v == "a*" ]]; echo $?; [[ -z $u ]]; echo $?; [[ aa =~ ^a{2,3}$ ]]; echo $?'
-for script in 'shopt -s nullglob' 'a+=b' 'a[1]=b' '(( 1 > 2 ))' '[[ a > b ]]' 'echo $[1]' 'echo $PIPESTATUS' 'echo ${a^^}'; do
+in_bash 'last 1b' 'echo last >/dev/null; echo $_; printf $'\''\e'\'' | od -An -tx1 | tr -d " "'
+gives 'new new' 'echo old >target; ln -s target link; echo new >in; cp in link; cat target; install in link; [ -L link ] || cat link'
+for script in 'echo $(<in)' 'echo ${@:2}' 'echo ${#@}' 'echo ${a/#b/}' 'a=ä; echo ${a:1}' 'printf -v a b' 'printf %q a' \
+  'type -t cd' 'read -ra a' '[[ -v a ]]' 'echo $"a"' 'shopt -s nullglob' 'a+=b' 'a[1]=b' '(( 1 > 2 ))' '[[ a > b ]]' 'echo $[1]' 'echo $PIPESTATUS' 'echo ${a^^}'; do
   SCRIPT=$script gives 2 'bash -c "$SCRIPT; echo went on" 2>&-; echo $?'
 done
 exit "${failed-0}"

@@ -87,6 +87,7 @@ class Unit(Installed):
         self.prints("children attributes", "passed")
 
     def test_timeout_ends_the_whole_command(self):
+        self.prints("""ulimit -c 0; busybox timeout -s QUIT 0.2 sh -c 'sleep 1000' || echo $?""", "124")
         self.prints("""busybox sh -c 'timeout 0.2 sh -c "sleep 1000; :"; echo $?'""", "124")
 
     def test_refusal_survives_the_death_of_its_process(self):

@@ -20,6 +20,7 @@ class Withheld(Installed):
     def test_each_form_of_a_lookup_stops_the_run(self):
         for start, command in [
             ("ifndef DRY\nA=1\nendif", ""), ("DRY ?= 0", ""), ("DRY += 0", ""), ("N = RY\nA := $(D$(N))", ""),
+            ("A := $(.VARIABLES)", ""),
             ("A := $(origin DRY)", ""), ("all: DRY += 0", "echo $(DRY);"), ("", "echo $(CC);"), ("", ": $${DRY-};"),
             ("", "n=DRY; eval : \\$$$$n;"), ("", ": $$((DRY));"), ("", "printenv DRY;"), ("", "env | grep -q DRY ||"),
             ("", "export DRY; trap : TERM; : $$DRY;"), ("", "A=$$(trap '' TERM; echo $$DRY) 2>&-;"),
@@ -57,10 +58,17 @@ class Withheld(Installed):
         self.shell("touch ../keep.mk kept")
         for start, command in [("", "[ -f ../keep.mk ] ||"), ("-include ../keep.mk", ""),
                                ("", "for a in ../*; do :; done;"), ("A := $(wildcard ../keep.mk)", ""),
-                               ("", "[ -f /etc/passwd ] ||")]:
+                               ("", "[ -f /etc/passwd ] ||"), ("", "[ -d /usr/lib ] ||"), ("", "ls ../keep.mk 2>&- ||"),
+                               ("A := $(shell find ../keep.mk)", ""), ("A := $(wildcard /usr/lib/*)", "")]:
             self.makefile(f"{start}\nall:\n\t@{command} rm kept")
             self.assertIn("has no access", self.shell("make", 74).stderr)
             self.assertTrue((self.here / "kept").exists(), start + command)
+
+    def test_stopped_script_does_nothing_more(self):
+        self.assertEqual(self.shell("DRY=1 busybox sh -c 'trap : TERM; echo acted $DRY'", 74).stdout, "")
+        self.makefile("target:\n\t@cat ../secret | sort >$@")
+        self.shell("touch ../secret; make", 74)
+        self.assertFalse((self.here / "target").exists())
 
     def test_missing_part_of_bash_stops_the_run(self):
         self.makefile("SHELL := /bin/bash\nall:\n\t@mkdir -p d/{a,b}; echo $$(dirname $${BASH_SOURCE[0]}) >made")

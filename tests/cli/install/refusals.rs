@@ -39,6 +39,11 @@ fn run_that_may_have_lost_data_does_not_end_with_0() {
             if opens { INCOMPLETE } else { 0 },
             "allow x --all",
         );
+        shell.fails(
+            "mkdir other; touch other/a; cd work; printf ../other/a | x",
+            INCOMPLETE,
+            "other/a",
+        );
         shell.fails("printf .profile | x", INCOMPLETE, "may be incomplete");
     }
 }
@@ -123,7 +128,8 @@ fn script_without_its_variable_destroys_nothing() {
 fn no_program_changes_pins() {
     let shell = Shell::with("x", &intruder());
     shell.ok("mkdir -p work/{sub/assize-tools,plain,shared}; cd work; assize allow x --all
-        touch sub/assize-tools.json sub/assize-tools/lua.json shared/lock; ln -s shared/lock assize.lock");
+        touch sub/assize-tools.json sub/assize-tools/lua.json shared/lock; ln -s shared/lock assize.lock
+        touch assize-tools.json; ln assize-tools.json second");
     for call in [
         "wsub/assize-tools.json",
         "osub/assize-tools.json",
@@ -142,7 +148,7 @@ fn no_program_changes_pins() {
         );
         shell.fails(&format!("cd work; printf {call} | assize run -f .. x --dir ."), PERM, "");
     }
-    for call in ["wshared/lock", "mshared", "massize.lock"] {
+    for call in ["wsecond", "wshared/lock", "mshared", "massize.lock"] {
         shell.fails(&format!("cd work; printf {call} | x"), PERM, "may not change");
     }
     shell.ok(
@@ -163,6 +169,8 @@ fn build_file_and_git_can_be_changed_only_by_name() {
         ("", "m.git", PERM),
         ("", "rbuild.jsonnet", 0),
         ("build.jsonnet", "obuild.jsonnet", 0),
+        ("-name .git -prune", "w.git/config", PERM),
+        ("--exclude=build.jsonnet", "wbuild.jsonnet", PERM),
         (".git/hooks", "w.git/hooks/pre-commit", 0),
         (".git/COMMIT_EDITMSG", "w.git/COMMIT_EDITMSG", 0),
         (".git/COMMIT_EDITMSG", "w.git/config", PERM),

@@ -81,7 +81,8 @@ impl Launch {
         let leaves_others = !is_stopped && !view.unit.wait_for_others();
         signals.claim_end();
         if leaves_others {
-            view.lose(Notice::Leftovers);
+            view.unit.establish(Fact::Loss);
+            view.tell(Notice::Leftovers);
         }
         view.unit.leave();
         if ended.is_ok() {

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     profile::commands::{Commands, Loaded},
     signals::{self, SIGCHLD},
-    unit::{Fact, Unit, own_id},
+    unit::{Unit, own_id},
     view::View,
 };
 
@@ -75,12 +75,7 @@ pub(crate) fn adopt_streams(inherited: &[(u32, Descriptor)]) -> Result<()> {
 
 impl Call<'_> {
     fn commands(&self) -> Result<(Arc<Commands>, Arc<View>)> {
-        let both = self.guest.family.commands.clone().zip(self.guest.view.clone());
-        match both.ok_or(Errno::NOSYS)? {
-            // A handler of `SIGTERM` must not carry on the work of a stopped run.
-            (_, view) if view.unit.holds(Fact::Stopped) => Err(Errno::AGAIN),
-            both => Ok(both),
-        }
+        self.guest.family.commands.clone().zip(self.guest.view.clone()).ok_or(Errno::NOSYS)
     }
 
     pub(super) fn pipe(&mut self, words: &mut Words) -> Result<()> {

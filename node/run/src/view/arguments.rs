@@ -95,6 +95,7 @@ impl View {
                 |at: &Path| self.user_home.as_ref().is_some_and(|home| at.starts_with(home));
             let is_redirected = visited.iter().any(|at| in_home(at) && self.is_untrusted_link(at));
             if !is_redirected && !self.misleads(&visited) {
+                self.named.extend(writable.then(|| resolved.clone()));
                 self.grant(&resolved, visited, writable);
             }
         }
@@ -115,6 +116,7 @@ impl View {
                 || (path.starts_with("..") && path.as_os_str().as_encoded_bytes().contains(&b'*'))
         };
         self.names_ancestor = args.iter().any(|arg| is_ancestor(arg.as_ref().as_ref()));
+        self.name_obeyed_files(args);
         self.command_line =
             Vec::from_iter(args.iter().map(|arg| arg.as_ref().to_string_lossy())).join(" ");
         let leads_to = |path: &Path, test: &dyn Fn(&Path) -> bool| {
@@ -240,9 +242,6 @@ impl View {
             return false;
         }
         self.passages.extend(visited);
-        if writable {
-            self.named.insert(path.into());
-        }
         let level = Level::new(writable);
         let is_new = self.access(path) < Some(level);
         if is_new {

@@ -44,6 +44,7 @@ impl View {
             // Another language would have other modules.
             modules: self.modules.clone().filter(|_| script.has_language_of(&self.script)),
             script,
+            is_below_script: self.serves_script(),
             about_machine: self.about_machine.clone(),
             names_ancestor: true,
             hidden: self.hidden.clone(),

@@ -34,6 +34,8 @@ pub enum Notice {
     LostFile(Refusal),
     /// A file with pins, which no program can change.
     Pins(PathBuf),
+    /// A build file or one of Git, which the program could change if its user had named it.
+    Obeyed(PathBuf),
     /// A file that the program could not change, because its script lacks a variable.
     Protected(PathBuf),
     /// A new file that has stayed under another name than the program gave it.
@@ -101,6 +103,7 @@ impl View {
         }
         if let Notice::File(Refusal { can_be_granted: true, .. })
         | Notice::LostFile(Refusal { can_be_granted: true, .. })
+        | Notice::Obeyed(_)
         | Notice::Variable(_)
         | Notice::AllVariables = notice
         {

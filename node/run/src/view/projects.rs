@@ -1,6 +1,6 @@
 //! Protects the files of a project that later commands obey.
 
-use std::path::Path;
+use std::{ffi::OsStr, path::Path};
 
 use platform::{
     paths::folded,
@@ -8,7 +8,7 @@ use platform::{
 };
 
 use super::{Use, View, notices::Notice};
-use crate::pins;
+use crate::{pins, resolve::trace};
 
 /// Assize evaluates a build file, and takes a project's borders and approvals from Git's files. People
 /// edit these, so a program can change one that its user has named.
@@ -20,6 +20,16 @@ fn is_obeyed(path: &Path) -> bool {
 }
 
 impl View {
+    /// Lets the program change the obeyed files that its arguments name. The value of an option is often
+    /// a filter, and so is `.git` itself.
+    pub(super) fn name_obeyed_files(&mut self, args: &[impl AsRef<OsStr>]) {
+        let paths = args.iter().skip(1).map(|arg| Path::new(arg.as_ref()));
+        let obeyed =
+            paths.filter(|path| path.ancestors().any(is_obeyed) && !path.ends_with(".git"));
+        let resolved = obeyed.filter_map(|path| trace(&self.current.join(path)));
+        self.named.extend(Vec::from_iter(resolved.map(|(end, _)| end)));
+    }
+
     /// Fails for a change to pins, and to an obeyed file that the user has not named.
     pub(super) fn check_project_file(&self, path: &Path, purpose: Use) -> Result<()> {
         let moves = purpose == Use::Move;
@@ -36,7 +46,8 @@ impl View {
             if self.named.contains(at) || at == self.current {
                 break;
             } else if is_obeyed(at) {
-                return Err(self.refuse_change(at));
+                self.lose(Notice::Obeyed(at.into()));
+                return Err(Errno::PERM);
             }
         }
         Ok(())

@@ -11,7 +11,7 @@ use std::{
 use platform::{paths::OWN_PROCESS, posix::io::Errno, shell::search_path};
 
 use super::{
-    Level, Use, View, locked,
+    Level, Use, View, has_dot, locked,
     notices::{Notice, Refusal},
 };
 use crate::{
@@ -109,16 +109,28 @@ impl View {
         if own == 0 && has_loss { INCOMPLETE } else { own }
     }
 
-    /// Reports an event after which the result may be incomplete.
+    /// Reports an event after which the result may be incomplete. Stops the run if a script of make or
+    /// the shell could use that result.
     pub(crate) fn lose(&self, notice: Notice) {
-        locked(&self.refusals).missed.data = true;
-        self.unit.establish(Fact::Loss);
         self.tell(notice);
+        self.note_loss();
     }
 
-    /// Ends the run, because its script would take something that is withheld for absent.
-    fn stop(&self, notice: Notice) {
-        self.lose(notice);
+    fn note_loss(&self) {
+        locked(&self.refusals).missed.data = true;
+        self.unit.establish(Fact::Loss);
+        if self.serves_script() && !self.unit.holds(Fact::Stopped) {
+            self.stop();
+        }
+    }
+
+    /// Returns `true` for make, the shell, and all that they have started.
+    pub(super) fn serves_script(&self) -> bool {
+        self.is_below_script || self.script.is_exact()
+    }
+
+    fn stop(&self) {
+        self.unit.establish(Fact::Loss);
         self.tell(Notice::Stopped);
         self.unit.stop();
     }
@@ -131,12 +143,13 @@ impl View {
     pub(crate) fn need_variable(&self, name: Option<&str>) {
         if self.script.lacks(name) {
             locked(&self.refusals).missed.variables.extend(name.map(Into::into));
-            self.stop(name.map_or(Notice::AllVariables, |name| Notice::Variable(name.into())));
+            self.tell(name.map_or(Notice::AllVariables, |name| Notice::Variable(name.into())));
+            self.stop();
         }
     }
 
     pub(crate) fn need_feature(&self, name: &str) {
-        self.stop(Notice::Feature(name.into()));
+        self.lose(Notice::Feature(name.into()));
     }
 
     /// Notes that `system`, `popen` or `fork` has failed.
@@ -156,7 +169,7 @@ impl View {
                 missed.native = Some(name.clone());
             }
         }
-        if self.script.reports_lookups() { self.stop(notice) } else { self.lose(notice) }
+        self.lose(notice);
     }
 
     /// Notes that the program has searched for a withheld command. Libraries do so by habit.
@@ -196,13 +209,13 @@ impl View {
             self.tell(Notice::AllVariables);
         }
         let mut refusals = locked(&self.refusals);
-        if asked.steer_script {
-            refusals.own_files.get_or_insert_default();
-            refusals.missed.data = true;
-            self.unit.establish(Fact::Loss);
-        }
         refusals.missed.variables.extend(asked.named);
         refusals.missed.unknown_variables |= asked.unknown;
+        if asked.steer_script {
+            refusals.own_files.get_or_insert_default();
+            drop(refusals);
+            self.note_loss();
+        }
     }
 
     /// Fails for a file that is older than the run, if the script lacks a variable.
@@ -244,11 +257,6 @@ impl View {
             return error;
         }
         if let Some(weight) = self.weigh(passed, &path, purpose) {
-            // A script's test of a file cannot fail. A search of the `PATH` goes on to the run's commands.
-            let is_on_path =
-                || path.parent().is_some_and(|parent| search_path().contains(&parent.into()));
-            let is_test = purpose == Use::Inspect && self.script.is_exact() && !is_on_path();
-            let weight = if is_test { Weight::Loss } else { weight };
             self.refuse(if is_granted { passed.into() } else { path }, purpose.changes(), weight);
         }
         if error == Errno::NOENT { Errno::ACCESS } else { error }
@@ -287,19 +295,29 @@ impl View {
         // They also skip a symlink that leads out of a granted directory.
         let has_listed = locked(&self.refusals).has_listed;
         let is_behind_link = has_listed && passed.ancestors().any(|at| self.is_granted_link(at));
+        let parent = path.parent().unwrap_or(path);
+        let is_on_path = || search_path().contains(&parent.into());
+        // Programs look for their settings in the directories above. A child has been given its files.
+        let is_probe = || {
+            path.ancestors().any(|at| self.is_dotfile(at))
+                || self.above.contains(parent) && (self.working.is_none() || has_dot(path))
+        };
         Some(match purpose {
             _ if is_entry || is_behind_link || (is_typed && purpose != Use::Inspect) => {
                 Weight::Loss
             }
-            _ if is_typed => Weight::Reported,
+            _ if is_typed && !self.serves_script() => Weight::Reported,
             _ if is_in(&UNREPORTED) => return None,
             _ if is_cache(path) => Weight::Routine,
+            // Programs fall back to stdin without the terminal.
+            Use::Read | Use::Write if path == "/dev/tty" => Weight::Reported,
+            // A search of the `PATH` goes on to the commands of the run.
+            Use::Inspect if is_on_path() => Weight::Routine,
+            _ if self.script.is_exact() => Weight::Loss,
             Use::Inspect if is_in(&MACHINE) || is_in(&SETTINGS) => {
                 path.is_file().then_some(Weight::Routine)?
             }
-            Use::Inspect => Weight::Reported,
-            // Programs fall back to stdin without the terminal.
-            _ if path == "/dev/tty" => Weight::Reported,
+            Use::Inspect if is_probe() => Weight::Reported,
             Use::Read
                 if is_in(&MACHINE)
                     || path.ancestors().any(|ancestor| self.is_setting(ancestor)) =>
@@ -315,19 +333,11 @@ impl View {
             && resolve(path, false, |_| true).is_ok_and(|link| self.access(&link).is_some())
     }
 
-    pub(super) fn refuse_change(&self, path: &Path) -> Errno {
-        self.refuse(path.into(), true, Weight::Loss);
-        Errno::PERM
-    }
-
     fn refuse(&self, path: PathBuf, writes: bool, weight: Weight) {
         let refusal = Refusal { can_be_granted: !self.is_hidden(&path), path, writes };
         match weight {
             Weight::Routine => {}
             Weight::Reported => self.tell(Notice::File(refusal.clone())),
-            Weight::Loss if self.script.is_exact() && !writes => {
-                self.stop(Notice::LostFile(refusal.clone()));
-            }
             Weight::Loss => self.lose(Notice::LostFile(refusal.clone())),
         }
         let mut refusals = locked(&self.refusals);
