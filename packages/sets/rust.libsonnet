@@ -8,7 +8,7 @@ local assize = import 'assize.libsonnet';
   rust:: (import '../rust/rust.libsonnet')(assize, packages.cc, packages.tools, packages.wasip2) +
          (import '../rust/macros.libsonnet')(assize, packages) +
          (import '../rust/modules.libsonnet')(assize, packages) + (import '../rust/npm.libsonnet')(assize, packages) + {
-    rules:: 2,
+    rules:: 3,
     compilerFor(plan, args)::
       (import '../rust/link.libsonnet')(assize, packages, self)(plan, packages.wasm.features(std.get(args, 'instructions'))),
   },

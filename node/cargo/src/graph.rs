@@ -31,6 +31,24 @@ pub(crate) struct Node {
     requests: BTreeSet<String>,
 }
 
+impl Node {
+    /// Returns the dependencies for all platforms that are required, or that a feature has mentioned.
+    pub(crate) fn requested_dependencies(&self) -> impl Iterator<Item = &Dependency> {
+        let is_mentioned = |name: &str| {
+            self.requests.iter().any(|request| match Request::parse(request) {
+                Request::Dependency(dependency) | Request::DependencyFeature { dependency } => {
+                    dependency.trim_end_matches('?') == name
+                }
+                Request::Required | Request::Feature(_) => false,
+            })
+        };
+        self.manifest.dependencies.iter().filter(move |dependency| match dependency.phase {
+            Phase::Development => self.manifest.is_member,
+            _ => !dependency.is_optional || is_mentioned(&dependency.name),
+        })
+    }
+}
+
 pub(crate) struct Graph {
     pub(crate) lock: Lock,
     pub(crate) nodes: BTreeMap<Key, Node>,
@@ -116,13 +134,13 @@ impl Graph {
 
     pub(crate) fn resolve(
         target: Destination,
+        lock: Lock,
         workspace: &Workspace<'_>,
         options: &Options,
         fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
     ) -> Result<Self> {
         let host = Destination::new(Platform::HOST, Default::default());
-        let graph =
-            Self { lock: Lock::read(workspace)?, nodes: [].into(), roots: vec![], target, host };
+        let graph = Self { lock, nodes: [].into(), roots: vec![], target, host };
         let mut resolver =
             Resolver { graph, workspace, options, fetch, manifests: [].into(), queue: vec![] };
         resolver.add_roots()?;
@@ -265,28 +283,10 @@ impl Resolver<'_> {
     fn load(&mut self, package: usize, dependency: &Dependency) -> Result<Option<Manifest>> {
         let locked = &self.graph.lock.packages[package];
         if locked.is_local() {
-            return local_manifest(self.workspace, locked, dependency).map(Some);
+            return self.graph.lock.local_manifest(self.workspace, package, dependency).map(Some);
         }
         (self.fetch)(locked).map(|outline| fetched_manifest(&outline, locked)).transpose()
     }
-}
-
-/// Finds a package at the path of the dependency, or else among the patches.
-fn local_manifest(
-    workspace: &Workspace<'_>,
-    locked: &Locked,
-    dependency: &Dependency,
-) -> Result<Manifest> {
-    for directory in dependency.path.clone().into_iter().chain(workspace.patch_directories()) {
-        let manifest = Manifest::read(workspace.outline, &directory)?;
-        if manifest.name() == locked.name && manifest.version() == locked.version {
-            let is_member = dependency.path.is_some()
-                && workspace.table().is_some()
-                && !workspace.is_excluded(&directory);
-            return Ok(Manifest { is_member, ..manifest });
-        }
-    }
-    Err(Error::Outdated(locked.name.clone()))
 }
 
 fn fetched_manifest(outline: &Outline, locked: &Locked) -> Result<Manifest> {

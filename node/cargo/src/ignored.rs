@@ -5,9 +5,11 @@ use serde_json::{Map, Value};
 use crate::{
     Outline, Platform,
     config::{Config, Layer},
-    paths::{CONFIG_FILES, MANIFEST_FILE, TOOLCHAIN_FILES, in_ancestors},
+    graph::Graph,
+    paths::{CONFIG_FILES, MANIFEST_FILE, TOOLCHAIN_FILES, in_ancestors, join},
     platform::Destination,
     schema::{config::Words, manifest::ManifestFile},
+    workspace::Workspace,
 };
 
 /// The keys of Cargo's configuration that are followed, or that cannot change an output. All others
@@ -18,16 +20,30 @@ const HARMLESS_IN_BUILD: &str =
     "build-dir dep-info-basedir jobs rustdoc rustdocflags rustflags target target-dir";
 const HARMLESS_IN_TARGET: &str = "runner rustdocflags rustflags";
 
+/// The same for a manifest, for its table `[package]`, and for a dependency.
+const HARMLESS_IN_MANIFEST: &str = "badges bench bin build-dependencies build_dependencies cargo-features \
+    dependencies dev-dependencies dev_dependencies example features hints lib lints package patch profile replace target test workspace";
+const HARMLESS_IN_PACKAGE: &str = "authors autobenches autobins autoexamples autolib autotests build categories \
+    default-run description documentation edition exclude homepage include keywords license license-file links metadata \
+    name publish readme repository resolver rust-version version workspace";
+const HARMLESS_IN_DEPENDENCY: &str = "branch default-features default_features features git optional package path \
+    public registry registry-index rev tag version workspace";
+
 /// The options of `-C` that a build does not follow.
 const IGNORED_CODEGEN: [&str; 5] =
     ["linker", "linker-flavor", "llvm-args", "passes", "profile-use"];
 
 /// Lists the settings in Cargo's configuration and in `rustflags`.
-pub(crate) fn in_config(config: &Config, destination: &Destination) -> Vec<String> {
+pub(crate) fn in_config(
+    config: &Config,
+    destination: &Destination,
+    follows_patches: bool,
+) -> Vec<String> {
     let mut warnings = Vec::new();
     for layer in &config.layers {
         let path = &layer.path;
-        for key in ignored_keys(layer, destination) {
+        let keys = ignored_keys(layer, destination).into_iter();
+        for key in keys.filter(|key| !(follows_patches && key.starts_with("patch."))) {
             warnings.push(format!("`{key}` in `{path}` is ignored"));
         }
         for target in layer.file.build.target.get().into_iter().flat_map(Words::to_vec) {
@@ -94,6 +110,33 @@ pub(crate) fn in_directory(
             warnings.push(format!(
                 "the toolchain `{wanted}` in `{path}` is ignored; the compiler is Rust {version}"
             ));
+        }
+    }
+    warnings
+}
+
+/// Lists the unknown keys in the manifests of a workspace and of its compiled packages.
+pub(crate) fn in_packages(workspace: &Workspace<'_>, graph: &Graph) -> Vec<String> {
+    let directories = graph.local_nodes().map(|(_, node)| &node.manifest.directory);
+    let mut warnings = Vec::new();
+    for directory in directories.chain([&workspace.directory]) {
+        let path = join(directory, MANIFEST_FILE);
+        let manifest: Value = workspace.outline.read(&path).unwrap_or_default();
+        let mut tables = vec![(String::new(), &manifest, HARMLESS_IN_MANIFEST)];
+        tables.push(("package.".into(), &manifest["package"], HARMLESS_IN_PACKAGE));
+        let conditional = manifest["target"].as_object().into_iter().flat_map(Map::values);
+        for owner in
+            conditional.chain([&manifest, &manifest["workspace"]]).filter_map(Value::as_object)
+        {
+            let lists = owner.iter().filter(|(key, _)| key.ends_with("dependencies"));
+            for (name, table) in lists.filter_map(|(_, list)| list.as_object()).flatten() {
+                tables.push((format!("{name}."), table, HARMLESS_IN_DEPENDENCY));
+            }
+        }
+        for (prefix, table, harmless) in tables {
+            let keys =
+                table.as_object().into_iter().flat_map(|table| entries_except(table, harmless));
+            warnings.extend(keys.map(|(key, _)| format!("`{prefix}{key}` in `{path}` is ignored")));
         }
     }
     warnings

@@ -8,6 +8,7 @@
 //! `Cargo.lock` has already chosen all versions. This crate does no I/O.
 #![forbid(unsafe_code)]
 
+mod checks;
 mod config;
 mod flags;
 mod graph;
@@ -17,7 +18,10 @@ pub mod internal;
 mod lock;
 mod manifest;
 mod modules;
+mod origin;
 mod outline;
+mod package_spec;
+mod patches;
 mod paths;
 mod platform;
 mod profile;

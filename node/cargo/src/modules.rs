@@ -88,6 +88,7 @@ fn libraries(all: impl IntoIterator<Item = Manifest>) -> Vec<Manifest> {
 /// Returns the named packages, or else those with a `cdylib`, or else the programs for a target
 /// without WASI.
 pub fn selected(outline: &Outline, request: &Request) -> Result<Vec<Module>> {
+    let outline = &*request.view(outline);
     let workspace = Workspace::read(outline, &request.directory)?;
     let describe = |all: Vec<Manifest>| -> Result<Vec<_>> {
         all.iter().map(|package| Module::new(&workspace, package, request.target)).collect()

@@ -30,6 +30,13 @@ const NAMED_PATH_BYTES_MAX: usize = 256;
 /// Maximum total length of the paths and manifests in a tree, in bytes.
 const BYTES_MAX: usize = 32 << 20;
 
+/// Maximum number of symlinks in one path.
+const SYMLINKS_MAX: usize = 40;
+
+/// Follows the path of one of Cargo's files that is reached through a symlink. No name has this
+/// character, so earlier rules do not see the file.
+const LINKED: char = '\0';
+
 /// The paths and texts of Cargo's own files. The text of a Rust file or a symlink has only the paths
 /// in it that lead upwards, one in each line. That of a README is empty.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -45,9 +52,16 @@ impl Outline {
             let is_symlink = matches!(index.node_of(id), Node::Symlink { .. });
             let text = kept_text(&path, index.content(id, archive).unwrap_or_default(), is_symlink);
             total_bytes += path.len() + text.as_deref().map_or(0, <[u8]>::len);
+            let linked = if is_symlink { linked_files(index, archive, &path) } else { Vec::new() };
+            total_bytes += linked.iter().map(|(path, text)| path.len() + text.len()).sum::<usize>();
             if total_bytes > BYTES_MAX {
                 return Err(Error::TooLarge { limit: BYTES_MAX });
             }
+            files.extend(
+                linked
+                    .into_iter()
+                    .map(|(path, text)| (path, protocol::text::decode_lossy(text).into_owned())),
+            );
             if let Node::Directory(children) = index.node_of(id) {
                 let path = Rc::<str>::from(path);
                 pending.extend(index.children(children).iter().map(|child| (path.clone(), *child)));
@@ -73,6 +87,14 @@ impl Outline {
             }
         }
         Ok(found)
+    }
+
+    /// Returns the outline in which each symlink to one of Cargo's files has that file's text.
+    pub(crate) fn following_symlinks(&self) -> Self {
+        // A path sorts before its form for the linked file, which therefore replaces it.
+        let entries =
+            self.0.iter().map(|(path, text)| (path.trim_end_matches(LINKED).into(), text.clone()));
+        Self(entries.collect())
     }
 
     pub(crate) fn has(&self, path: &str) -> bool {
@@ -142,11 +164,48 @@ pub(crate) fn parse<T: DeserializeOwned + Default>(text: &str) -> std::result::R
     Ok(lenient::from_value(&parse_toml(text)?))
 }
 
+/// Returns the keys and the contents of Cargo's files that a symlink leads to.
+fn linked_files<'a>(index: &Index, archive: &'a [u8], link: &str) -> Vec<(String, &'a [u8])> {
+    let names = [&CONFIG_FILES[..], &TOOLCHAIN_FILES, &[MANIFEST_FILE, LOCK_FILE]].concat();
+    let paths = [link.into(), join(link, "config"), join(link, "config.toml")].into_iter();
+    let wanted =
+        paths.filter(|path: &String| names.iter().any(|name| Path::new(path).ends_with(name)));
+    wanted
+        .filter_map(|path| {
+            Some((format!("{path}{LINKED}"), read_through_symlinks(index, archive, &path)?))
+        })
+        .collect()
+}
+
+/// Returns the content of a file, unless a symlink on the way leads out of the archive.
+fn read_through_symlinks<'a>(index: &Index, archive: &'a [u8], path: &str) -> Option<&'a [u8]> {
+    let mut pending = Vec::from_iter(path.rsplit('/'));
+    let mut at = String::new();
+    let mut symlinks = 0;
+    while let Some(name) = pending.pop() {
+        let next = join(&at, name);
+        let id =
+            if next.is_empty() { NodeId::ROOT } else { index.lookup(next.as_bytes(), archive)? };
+        if let Node::Symlink { .. } = index.node_of(id) {
+            let target = str::from_utf8(index.content(id, archive)?).ok()?;
+            symlinks += 1;
+            if symlinks > SYMLINKS_MAX || target.starts_with('/') {
+                return None;
+            }
+            pending.extend(target.rsplit('/'));
+        } else {
+            at = next;
+        }
+    }
+    index.content(index.lookup(at.as_bytes(), archive)?, archive)
+}
+
 /// Returns the text that an outline has for a file, or `None` if the outline omits the file.
 fn kept_text<'c>(path: &str, content: &'c [u8], is_symlink: bool) -> Option<Cow<'c, [u8]>> {
     let is_one_of = |names: &[&str]| names.iter().any(|name| Path::new(path).ends_with(name));
     let is_setting = is_one_of(&CONFIG_FILES) || is_one_of(&TOOLCHAIN_FILES);
-    if path == LOCK_FILE || is_setting && !is_symlink || package_directory(path).is_some() {
+    let is_lock = path == LOCK_FILE || is_one_of(&[LOCK_FILE]) && !is_symlink;
+    if is_lock || is_setting && !is_symlink || package_directory(path).is_some() {
         Some(Cow::Borrowed(content))
     } else if path.ends_with(".rs") || is_symlink && !is_setting {
         Some(Cow::Owned(upward_paths(content).into_bytes()))

@@ -1,12 +1,17 @@
 //! The `[profile]` tables of a workspace.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use crate::{
-    Error, Result,
+    Error, Locked, Result,
     config::Config,
     flags::Flags,
+    lock::Lock,
     manifest::Manifest,
+    package_spec::selects,
+    paths::MANIFEST_FILE,
     schema::{
         lenient,
         manifest::ManifestFile,
@@ -57,6 +62,8 @@ pub(crate) struct Profiles<'w> {
     overrides: Vec<&'w ProfileTable>,
     /// The settings in `rustflags`.
     forced: Settings,
+    /// `false` under the rules that know only `NAME` and `NAME@VERSION`.
+    knows_all_specs: bool,
 }
 
 impl<'w> Profiles<'w> {
@@ -65,7 +72,15 @@ impl<'w> Profiles<'w> {
         config: &'w Config,
         wanted: &str,
         flags: &Flags,
+        knows_all_specs: bool,
     ) -> Result<Self> {
+        let with_base = |base: Base, overrides| Self {
+            base,
+            defaults: base.defaults(),
+            overrides,
+            forced: forced(flags),
+            knows_all_specs,
+        };
         let mut files = vec![&root.profiles];
         files.extend(config.layers.iter().map(|layer| &layer.file.profiles));
         let mut overrides = Vec::new();
@@ -75,25 +90,15 @@ impl<'w> Profiles<'w> {
             let parent = tables.iter().rev().find_map(|&table| table.inherits.as_str());
             overrides.splice(..0, tables);
             name = match (name, parent) {
-                ("dev", _) => return Ok(Self::with_base(Base::Dev, overrides, flags)),
-                ("release", _) => return Ok(Self::with_base(Base::Release, overrides, flags)),
+                ("dev", _) => return Ok(with_base(Base::Dev, overrides)),
+                ("release", _) => return Ok(with_base(Base::Release, overrides)),
                 (_, Some(parent)) => parent,
-                ("test", None) => "dev",
+                ("test" | "doc", None) => "dev",
                 ("bench", None) => "release",
                 (_, None) => break,
             };
         }
         Err(Error::NoProfile(wanted.into()))
-    }
-
-    fn with_base(base: Base, overrides: Vec<&'w ProfileTable>, flags: &Flags) -> Self {
-        let mut forced = Settings::new();
-        for (key, flag) in FLAGS {
-            if let Some(value) = flags.codegen(flag).last() {
-                forced.insert(key.into(), value.into());
-            }
-        }
-        Self { base, defaults: base.defaults(), overrides, forced }
     }
 
     /// Returns all tables. Later ones take precedence.
@@ -102,16 +107,26 @@ impl<'w> Profiles<'w> {
     }
 
     /// Returns the settings for the crates of one package.
-    pub(crate) fn for_package(&self, package: &Manifest, is_host: bool) -> Profile {
+    pub(crate) fn for_package(
+        &self,
+        package: &Manifest,
+        locked: &Locked,
+        is_host: bool,
+    ) -> Profile {
         let mut layers = Vec::from_iter(self.tables().map(ProfileTable::json));
         if is_host {
             layers.extend(self.tables().filter_map(|table| table.build_override.get()));
         }
         let wildcard = (!package.is_member).then_some("*");
         let exact = format!("{}@{}", package.name(), package.version());
-        for spec in wildcard.into_iter().chain([package.name(), &exact]) {
+        let plain = [package.name(), &exact].into_iter().filter(|_| !self.knows_all_specs);
+        for spec in wildcard.into_iter().chain(plain) {
             layers.extend(self.tables().filter_map(|table| table.package_override(spec)));
         }
+        let named = self
+            .package_overrides()
+            .filter(|(spec, _)| self.knows_all_specs && selects(spec, locked));
+        layers.extend(named.map(|(_, settings)| settings));
         if !is_host {
             layers.push(&self.forced);
         }
@@ -124,10 +139,47 @@ impl<'w> Profiles<'w> {
         !matches!(lto.as_str(), Setting::UNSET | "false" | "off" | "no" | "n")
     }
 
+    fn package_overrides(&self) -> impl Iterator<Item = (&str, &Settings)> {
+        self.tables().flat_map(|table| table.package_overrides())
+    }
+
+    /// Fails if two specs select one package, because Cargo gives neither precedence.
+    pub(crate) fn check_specs(&self, lock: &Lock) -> Result<()> {
+        let specs = BTreeSet::from_iter(
+            self.package_overrides().map(|(spec, _)| spec.replace(':', "@").replace("@//", "://")),
+        );
+        for package in &lock.packages {
+            if let [first, second, ..] =
+                Vec::from_iter(specs.iter().filter(|spec| selects(spec, package)))[..]
+            {
+                let why = format!(
+                    "the profile has settings for `{first}` and for `{second}`, which both select `{}`",
+                    package.name
+                );
+                return Err(Error::Invalid { file: MANIFEST_FILE.into(), why });
+            }
+        }
+        Ok(())
+    }
+
     /// Returns a warning for each setting that is not followed.
-    pub(crate) fn ignored(&self) -> Vec<String> {
+    pub(crate) fn ignored(&self, lock: &Lock) -> Vec<String> {
         let mut warnings = Vec::new();
-        for (key, value) in merged(self.tables().map(ProfileTable::json)) {
+        for (spec, _) in self.package_overrides().filter(|(spec, _)| *spec != "*") {
+            let is_followed = |package: &Locked| {
+                let is_plain =
+                    spec == package.name || spec == format!("{}@{}", package.name, package.version);
+                selects(spec, package) && (self.knows_all_specs || is_plain)
+            };
+            if !lock.packages.iter().any(is_followed) {
+                warnings
+                    .push(format!("the settings for `{spec}` in the profile apply to no package"));
+            }
+        }
+        let for_builds = self.overrides.iter().filter_map(|table| table.build_override.get());
+        let overrides = self.package_overrides().map(|(_, settings)| settings).chain(for_builds);
+        let settings = merged(self.tables().map(ProfileTable::json));
+        for (key, value) in settings.into_iter().chain(overrides.flat_map(Settings::clone)) {
             let why = match (key.as_str(), Setting::from(value.clone()).as_str()) {
                 ("inherits" | "debug-assertions" | "overflow-checks", _)
                 | ("panic", "abort")
@@ -142,6 +194,12 @@ impl<'w> Profiles<'w> {
         }
         warnings
     }
+}
+
+/// Returns the settings in `rustflags`.
+fn forced(flags: &Flags) -> Settings {
+    let given = FLAGS.iter().filter_map(|(key, flag)| Some((key, flags.codegen(flag).last()?)));
+    given.map(|(key, value)| (key.to_string(), value.into())).collect()
 }
 
 /// Returns the last value of each setting. Nested tables are overrides, and no settings.

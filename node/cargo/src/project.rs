@@ -3,18 +3,22 @@
 //! A project must keep its derivations in all later releases. A change that alters any plan
 //! therefore needs a new number for [`Request::rules`], which the pinned package set chooses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
-    Error, Locked, Options, Outline, Plan, Platform, Result,
+    Error, Locked, Options, Outline, Plan, Platform, Result, checks,
     config::Config,
     graph::Graph,
     ignored,
+    lock::Lock,
     manifest::Manifest,
-    outline,
+    outline, patches,
     paths::{LOCK_FILE, MANIFEST_FILE, README_FILES, join},
     profile::Profiles,
     schema::lock::LockFile,
@@ -23,11 +27,15 @@ use crate::{
 };
 
 /// The newest rules.
-const RULES_MAX: u32 = 2;
+const RULES_MAX: u32 = 3;
 
 /// The first rules under which a plan follows Cargo's configuration and `lto`, and a package gets
 /// the files outside its directory that it names.
 const RULES_WITH_CONFIG: u32 = 2;
+
+/// The first rules under which a plan compares the origins of packages, knows all their names in a
+/// profile, follows symlinks to Cargo's files, and fails where `cargo build --locked` does.
+const RULES_WITH_ORIGINS: u32 = 3;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -44,6 +52,16 @@ pub struct Request {
     pub rustflags: Vec<String>,
     #[serde(flatten)]
     pub options: Options,
+}
+
+impl Request {
+    /// Returns an outline as the rules of this request see it.
+    pub(crate) fn view<'o>(&self, outline: &'o Outline) -> Cow<'o, Outline> {
+        match self.rules >= RULES_WITH_ORIGINS {
+            true => Cow::Owned(outline.following_symlinks()),
+            false => Cow::Borrowed(outline),
+        }
+    }
 }
 
 #[derive(Serialize)]
@@ -82,6 +100,8 @@ pub fn plan(
         return Err(Error::Invalid { file: "assize.lock".into(), why });
     }
     let follows_config = rules >= RULES_WITH_CONFIG;
+    let is_exact = rules >= RULES_WITH_ORIGINS;
+    let outline = &*request.view(outline);
     let workspace = Workspace::read(outline, &request.directory)?;
     let selected = workspace.selected(&options.packages)?;
     let first = selected.first();
@@ -94,23 +114,38 @@ pub fn plan(
     let target = request.target.or(config.target()).unwrap_or_default();
     let destination = config.destination(target, &request.rustflags);
     let profile = options.profile.as_deref().unwrap_or("release");
-    let profiles = Profiles::new(&workspace.root, &config, profile, &destination.flags)?;
-    let graph = Graph::resolve(destination, &workspace, options, fetch)?;
+    let profiles = Profiles::new(&workspace.root, &config, profile, &destination.flags, is_exact)?;
+    let lock = Lock::read(&workspace, is_exact.then(|| patches::read(&workspace, &config)))?;
+    let version = request.version.as_deref().unwrap_or_default();
+    if is_exact {
+        checks::lock_is_current(&workspace, &lock)?;
+        // Cargo also checks the profiles that it does not use.
+        let declared = workspace.root.profiles.keys().map(String::as_str);
+        for name in declared.chain(["dev", "release", profile]) {
+            Profiles::new(&workspace.root, &config, name, &destination.flags, true)?
+                .check_specs(&lock)?;
+        }
+    }
+    let graph = Graph::resolve(destination, lock, &workspace, options, fetch)?;
     let lto = follows_config && !options.tests && profiles.has_lto();
     let variables = config.variables();
     let choices = units::Choices { tests: options.tests, modules, lto, variables };
     let mut plan = units::plan(&graph, &profiles, &choices)?;
+    if is_exact {
+        checks::names_are_unique(&graph, &plan)?;
+        checks::compiler_suffices(&graph, &plan, version)?;
+    }
     let mut warnings = BTreeSet::new();
     if follows_config {
         add_named_files(outline, &graph, &choices.variables, &mut plan);
         add_variables(outline, &graph, &mut plan);
-        warnings.extend(profiles.ignored());
+        warnings.extend(profiles.ignored(&graph.lock));
         warnings.extend(ignored::in_manifest(&workspace.root));
-        warnings.extend(ignored::in_config(&config, &graph.target));
-        let version = request.version.as_deref().unwrap_or_default();
+        warnings.extend(ignored::in_config(&config, &graph.target, is_exact));
         for package in &selected {
             warnings.extend(ignored::in_directory(outline, &config, &package.directory, version));
         }
+        warnings.extend(ignored::in_packages(&workspace, &graph));
     }
     let last_root = plan.roots.iter().map(|root| &plan.units[*root]).rfind(|unit| !unit.is_host);
     let used = BTreeSet::from_iter(plan.units.iter().map(|unit| unit.package));
@@ -185,7 +220,7 @@ pub fn supply_lock(
     read: impl FnOnce(&str) -> Option<String>,
 ) -> bool {
     let path = join(&request.directory, LOCK_FILE);
-    if outline.has(&path) {
+    if request.view(outline).has(&path) {
         return false;
     }
     let Some(text) = read(&path) else { return false };

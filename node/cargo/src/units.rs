@@ -188,7 +188,7 @@ impl Planner<'_> {
         let locked = self.graph.locked(key);
         let is_script = target.kind == Kind::Script;
         let is_host = key.is_host || is_script;
-        let profile = self.profiles.for_package(manifest, is_host);
+        let profile = self.profiles.for_package(manifest, locked, is_host);
         let crate_name = target.name.replace('-', "_");
         let kind = match target.kind {
             _ if is_test => Kind::Test,

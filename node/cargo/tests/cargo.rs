@@ -6,7 +6,10 @@ use std::{
     process::Command,
 };
 
-use cargo_plan::{Error, Kind, Options, Outline};
+use cargo_plan::{
+    Error, Kind, Options, Outline,
+    internal::project::{self, Planned},
+};
 use protocol::{glob::Glob, nar::Index};
 use serde_json::{Value, json};
 
@@ -76,12 +79,13 @@ fn compare(workspace: &str, command: &str, options: Value) {
             )
         })
         .collect();
-    let target = serde_json::from_value(triple.into()).unwrap();
-    let options = serde_json::from_value(options).unwrap();
-    let plan = cargo_plan::plan_for(target, &outline(&directory), &options, &mut |locked| {
+    let mut request = options.clone();
+    (request["target"], request["rules"]) = (triple.into(), 3.into());
+    let request = serde_json::from_value(request).unwrap();
+    let planned = project::plan(&outline(&directory), &request, &mut |locked| {
         manifests[&(&*locked.name, &*locked.version)].parent().map(outline)
     });
-    let plan = plan.unwrap();
+    let plan = planned.unwrap().plan;
     let found = plan.units.iter().filter(|unit| !unit.is_host).map(|unit| {
         let values = |prefix| -> Vec<_> {
             unit.flags
@@ -169,6 +173,50 @@ fn invalid_workspaces_are_explained() {
     }
     let options = Options { profile: Some("x".into()), ..options };
     assert!(plan("[profile.x]\ninherits = 'x'", "", &options).unwrap_err().contains("profile `x`"));
+}
+
+fn plan_under(rules: u32, directory: &Path, workspace: &str) -> Result<Planned, Error> {
+    let request =
+        serde_json::from_value(json!({ "rules": rules, "directory": workspace })).unwrap();
+    project::plan(&outline(directory), &request, &mut |_| None)
+}
+
+fn package_with(files: &[(&str, &str)]) -> tempfile::TempDir {
+    let top = tempfile::tempdir().unwrap();
+    let usual = [
+        ("app/Cargo.toml", "[package]\nname = 'a'\nedition = '2021'"),
+        ("app/Cargo.lock", "[[package]]\nname = 'a'\nversion = '0.0.0'"),
+        ("app/src/lib.rs", ""),
+    ];
+    for (path, text) in usual.iter().chain(files) {
+        std::fs::create_dir_all(top.path().join(path).parent().unwrap()).unwrap();
+        std::fs::write(top.path().join(path), text).unwrap();
+    }
+    top
+}
+
+#[test]
+fn symlinks_to_settings_are_followed_only_under_the_newest_rules() {
+    for (link, target) in
+        [("app/.cargo", "../shared"), ("app/.cargo/config.toml", "../../shared/config.toml")]
+    {
+        let top = package_with(&[("shared/config.toml", "build.rustflags = ['--cfg=strict']")]);
+        let link = top.path().join(link);
+        std::fs::create_dir_all(link.parent().unwrap()).unwrap();
+        std::os::unix::fs::symlink(target, link).unwrap();
+        assert_eq!(plan_under(3, top.path(), "app").unwrap().rustflags, ["--cfg=strict"]);
+        assert!(plan_under(2, top.path(), "app").unwrap().rustflags.is_empty());
+    }
+}
+
+#[test]
+fn settings_that_are_not_followed_are_named() {
+    let manifest = "[package]\nname = 'a'\nedition = '2021'\nforced-target = 'x'
+        [profile.release]\npackage.b.opt-level = 1\nbuild-override.codegen-units = 4";
+    let top = package_with(&[("app/Cargo.toml", manifest)]);
+    let warnings = Vec::from_iter(plan_under(3, top.path(), "app").unwrap().warnings);
+    let named = warnings.iter().map(|warning| warning.split('`').nth(1).unwrap());
+    assert_eq!(Vec::from_iter(named), ["codegen-units = 4", "package.forced-target", "b"]);
 }
 
 #[test]

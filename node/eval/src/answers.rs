@@ -106,7 +106,7 @@ impl Question {
         output: &Name,
     ) -> PathBuf {
         // The outlines of earlier releases lack some files.
-        let version = if *self == Self::Outline { " 3" } else { "" };
+        let version = if *self == Self::Outline { " 4" } else { "" };
         let key = format!("{derivation} {output} {self:?}{version}");
         directory.join(blake3::hash(key.as_bytes()).to_hex().as_str())
     }

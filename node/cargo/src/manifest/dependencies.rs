@@ -6,6 +6,7 @@ use cargo_platform::{ParseError, Platform as Condition};
 
 use super::Enclosing;
 use crate::{
+    origin::Origin,
     paths::join,
     schema::manifest::{DependencyTable, ManifestFile},
 };
@@ -26,7 +27,7 @@ pub(crate) struct Dependency {
     pub(crate) requirement: Option<String>,
     /// The directory of a path dependency, relative to the workspace.
     pub(crate) path: Option<String>,
-    pub(crate) is_git: bool,
+    pub(crate) origin: Origin,
     pub(crate) is_optional: bool,
     /// The requested features, including `default`.
     pub(crate) features: Vec<String>,
@@ -86,7 +87,7 @@ impl Dependency {
             condition,
             requirement: origin.version.get().cloned(),
             path: origin.path.as_str().map(|path| join(base, path)),
-            is_git: origin.git.get().is_some(),
+            origin: Origin::from_table(origin),
             is_optional: own.optional.is_true(),
             features,
         }

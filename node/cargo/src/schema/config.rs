@@ -4,6 +4,7 @@ use serde::Deserialize;
 
 use super::{
     lenient::{Field, Map, Shorthand, Strings, WithJson, or_default},
+    manifest::Dependencies,
     profile::ProfileTable,
 };
 
@@ -21,6 +22,8 @@ pub(crate) struct ConfigFields {
     pub(crate) env: Map<Shorthand<Variable>>,
     #[serde(rename = "profile")]
     pub(crate) profiles: Map<ProfileTable>,
+    #[serde(rename = "patch")]
+    pub(crate) patches: Map<Dependencies>,
     #[serde(rename = "source")]
     sources: Map<Source>,
 }

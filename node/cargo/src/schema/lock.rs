@@ -10,6 +10,8 @@ use super::lenient::{Field, from_value};
 pub(crate) struct LockFile {
     /// The array `[[package]]`. A plan needs all elements to be valid, but a search does not.
     package: Value,
+    pub(crate) version: Field<u64>,
+    patch: Value,
 }
 
 /// A package in the lock file.
@@ -38,6 +40,11 @@ impl LockFile {
     /// Returns all packages, with their checksums as they are written.
     pub(crate) fn packages(&self) -> serde_json::Result<Vec<Locked>> {
         Vec::deserialize(&self.package)
+    }
+
+    /// Returns the patches that no package depends on.
+    pub(crate) fn unused_patches(&self) -> Vec<Locked> {
+        Vec::deserialize(&self.patch["unused"]).unwrap_or_default()
     }
 
     /// Returns the version of the first package with this name.

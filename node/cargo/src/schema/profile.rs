@@ -20,6 +20,12 @@ pub(crate) struct ProfileFields {
 }
 
 impl ProfileFields {
+    /// Returns all tables `[profile.NAME.package.SPEC]`, each after its spec.
+    pub(crate) fn package_overrides(&self) -> impl Iterator<Item = (&str, &Settings)> {
+        let tables = self.package.as_object().into_iter().flatten();
+        tables.filter_map(|(spec, table)| Some((spec.as_str(), table.as_object()?)))
+    }
+
     /// Returns the table `[profile.NAME.package.SPEC]`.
     pub(crate) fn package_override(&self, spec: &str) -> Option<&Settings> {
         // The released rules read `/` and `~` in the name of a package as a JSON pointer does.
