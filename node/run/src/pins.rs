@@ -60,7 +60,7 @@ impl Linked {
             let tools = fs::read_dir(project.join(TOOLS_DIRECTORY)).into_iter().flatten().flatten();
             let pins = PIN_FILES.map(|name| project.join(name)).into_iter();
             let pins = Vec::from_iter(pins.chain(tools.map(|entry| entry.path())));
-            let files = pins.iter().filter(|pin| pin.is_file()).flat_map(|pin| stat(pin));
+            let files = pins.iter().filter(|pin| pin.is_file()).flat_map(stat);
             linked.shared.extend(files.filter(|pin| pin.st_nlink > 1));
             let links = pins.iter().filter(|pin| pin.is_symlink());
             for (target, visited) in links.filter_map(|link| trace(link)) {
