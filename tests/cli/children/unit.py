@@ -17,6 +17,12 @@ def is_running(process):
 class Unit(Installed):
     packages = "awk busybox libc.children make"
 
+    def setUp(self):
+        super().setUp()
+        # A job in the background ignores these signals, and so would its programs.
+        for number in [signal.SIGINT, signal.SIGQUIT]:
+            self.addCleanup(signal.signal, number, signal.signal(number, signal.default_int_handler))
+
     def wait_until(self, condition):
         deadline = time.monotonic() + 60
         while not condition():
