@@ -129,6 +129,9 @@ impl Signals {
             old.next.get_or_init(|| new.into());
             self.pending.store(0, SeqCst);
             self.held_pending.store(0, SeqCst);
+            // A child of make gets no time after a stop.
+            self.is_make.store(false, SeqCst);
+            self.had_handler.store(false, SeqCst);
         })
     }
 

@@ -162,12 +162,9 @@ impl View {
 
     /// Notes that the program has tried to start a withheld command.
     pub(crate) fn refuse_command(&self, notice: Notice) {
-        {
-            let missed = &mut locked(&self.refusals).missed;
-            missed.command = true;
-            if let Notice::Native(name) = &notice {
-                missed.native = Some(name.clone());
-            }
+        locked(&self.refusals).missed.command = true;
+        if let Notice::Native(name) = &notice {
+            locked(&self.refusals).missed.native = Some(name.clone());
         }
         self.lose(notice);
     }
