@@ -76,9 +76,7 @@ fn build_file_replaces_no_package_in_silence() {
 #[test]
 fn distant_build_file_is_not_evaluated() {
     let sandbox = project("numbers: error 'evaluated', shell: error 'evaluated'");
-    for place in
-        ["export HOME=$PWD", "export HOME=$PWD; cd inner", "git init -q inner; cd inner/src"]
-    {
+    for place in ["export HOME=$PWD; cd inner", "git init -q inner; cd inner/src"] {
         let said = sandbox.shell(&format!("{place}; assize run numbers.numbers -- cubes"));
         assert!(said.out == "1 8 27 64\n" && said.err.contains("with `-f`"), "{place}: {said:?}");
     }

@@ -202,11 +202,6 @@ impl Call {
         if !self.set_has(first)? {
             return Ok(project.clone());
         }
-        let here = env::current_dir()?;
-        if contains_home(&here) {
-            self.machine.tell(Notice::DistantProject(&here.join(BUILD_FILE)));
-            return Ok(Project::builtin());
-        }
         match self.evaluate(project, Some(first), Mode::List) {
             Ok(_) => self.machine.notify(Event::ShadowsBuiltin(first)),
             Err(error) if error.is_missing() => return Ok(Project::builtin()),
