@@ -166,9 +166,9 @@ fn refused_variables_and_commands_are_reported() {
     let sandbox = sandbox();
     sandbox.script("assize install lua");
     let asked = sandbox.shell(r#"CITY=Oslo lua -e 'os["get" .. "env"]("CI" .. "TY")'"#);
-    assert!(asked.code == 0 && asked.err.contains("--env CITY"), "{asked:?}");
+    assert!(asked.code == 74 && asked.err.contains("--env CITY"), "{asked:?}");
     let started = sandbox.shell(r#"lua -e 'os.execute("true")'"#);
-    assert!(started.code == 74 && started.err.contains("start a command"), "{started:?}");
+    assert!(started.code == 74 && started.err.contains("install busybox"), "{started:?}");
     let piped =
         sandbox.shell(r#"touch a; echo '_ = os.getenv("DRY") or os.remove("a")' | DRY=1 lua -"#);
     assert!(piped.code == 74 && sandbox.project().join("a").exists(), "{piped:?}");
