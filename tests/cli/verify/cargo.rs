@@ -143,7 +143,7 @@ fn git_dependency_comes_with_its_submodules_unless_the_source_is_foreign() {
     sandbox.write("a.wasm", "").fails(&["verify", "a.wasm"], 1, &["--private-git"]);
     drop(origin);
     assert!(sandbox.ok(["publish", "--dry-run", "."]).contains("@@git-"));
-    sandbox.script("sed -i 's|file://|http://127.0.0.1:9|' Cargo.lock");
+    sandbox.script("sed -i 's|file://|http://127.0.0.1:9|' Cargo.lock Cargo.toml");
     sandbox.fails(&["verify", "a.wasm"], 1, &["private network"]);
 }
 

@@ -10,7 +10,7 @@ mod system;
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{LazyLock, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
 use tests::{
@@ -70,8 +70,8 @@ fn copy_store_with_clang(to: &Path) {
 /// Returns a store in which this test run has built the packages that the tests use. Their hashes
 /// must match those in `proved.txt`.
 fn store_with_packages() -> &'static Path {
-    static BUILT: OnceLock<PathBuf> = OnceLock::new();
-    BUILT.get_or_init(|| {
+    // After a failure, a `OnceLock` would repeat all builds for each test.
+    static BUILT: LazyLock<PathBuf> = LazyLock::new(|| {
         // Keep this directory after the test run. The next run deletes it.
         let home = cache().join("built");
         if home.exists() {
@@ -93,7 +93,8 @@ fn store_with_packages() -> &'static Path {
         let known: Vec<_> = known.into_iter().map(|(a, nar)| (Some(a), Some(nar))).collect();
         assert_eq!(found, known, "after a change, run `.ci/prove {used}`");
         home
-    })
+    });
+    &BUILT
 }
 
 /// Creates a project whose store contains all packages.
