@@ -198,9 +198,9 @@ fn package_with(files: &[(&str, &str)]) -> tempfile::TempDir {
 #[test]
 fn symlinks_to_settings_are_followed_only_under_the_newest_rules() {
     for (link, target) in
-        [("app/.cargo", "../shared"), ("app/.cargo/config.toml", "../../shared/config.toml")]
+        [("app/.cargo", "../common"), ("app/.cargo/config.toml", "../../common/config.toml")]
     {
-        let top = package_with(&[("shared/config.toml", "build.rustflags = ['--cfg=strict']")]);
+        let top = package_with(&[("common/config.toml", "build.rustflags = ['--cfg=strict']")]);
         let link = top.path().join(link);
         std::fs::create_dir_all(link.parent().unwrap()).unwrap();
         std::os::unix::fs::symlink(target, link).unwrap();
