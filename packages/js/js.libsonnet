@@ -21,7 +21,9 @@ function(assize, packages) {
     }),
 
   // The engine, with system calls and hooks for modules. It shares most objects with `qjs`.
-  host::
+  host:: engine([], []),
+  // `extensions` are the names of further C files in `host`.
+  local engine(extensions, ldflags) =
     local cc = packages.cc { posix:: true, largeBuffers:: false };
     local src = tools.tree({ name: 'quickjs-patched', src: quickjs.src, patches: quickjs.patches });
     local files = ['dtoa.c', 'libregexp.c', 'libunicode.c'];
@@ -35,7 +37,9 @@ function(assize, packages) {
     cc.program({
       name: 'host',
       objects: [object('host', [state.headers], []), object('engine', [], quickjs.flags), state.object] +
-               cc.units({ name: 'quickjs', src: src, files: files, flags: quickjs.flags }),
+               cc.units({ name: 'quickjs', src: src, files: files, flags: quickjs.flags }) +
+               [object(name, [], []) for name in extensions],
+      ldflags: ldflags,
     }),
 
   // The modules of Node.js.
@@ -101,6 +105,14 @@ function(assize, packages) {
     local declared = if 'access' in super then super.access else {},
     access:: declared { env+: ['HOME', 'PWD'] },
   },
+
+  // The command `node` for build scripts.
+  local node = tools.wrap({
+    name: 'node',
+    add: { libexec: engine(['sandbox'], ['--wrap=JS_NewContext']), runtime: js.runtime, scripts: assize.source('bundle/node') },
+    programs: { node: { module: 'libexec/bin/host.wasm', args: ['/in/node/scripts/start.js'] } },
+  }),
+  bundle:: (import 'bundle/bundle.libsonnet')(assize, packages, node),
 
   // Fails if a lock file is misread, or if the runtime differs from Node.js.
   tests:: (import 'tests/tests.libsonnet')(assize, packages),

@@ -14,10 +14,11 @@ function(lock)
   // Returns the path of the package that `require(name)` finds from the package at `from`, or null.
   local locate(from, name) =
     local parts = segments(from);
+    // The last candidate is for a member of a workspace.
     local candidates = [
       std.join('/node_modules/', parts[:length] + [name])[1:]
       for length in std.reverse(std.range(1, std.length(parts)))
-    ];
+    ] + ['node_modules/' + name];
     (std.filter(function(it) std.objectHas(all, it), candidates) + [null])[0];
 
   // Programs see Node.js on Linux. A package for certain processors contains machine code.
@@ -30,6 +31,8 @@ function(lock)
 
   {
     entry(path):: all[path],
+    name:: nameOf,
+    locate:: locate,
     find(name)::
       local path = locate('', name);
       if path != null then path else error 'package-lock.json has no package `%s`' % name,
@@ -56,6 +59,17 @@ function(lock)
         if std.member(seen, path) then seen else std.foldl(visit, required + usable, seen + [path]);
       std.sort(std.foldl(visit, roots, [])),
 
+    // Returns the paths at which `npm ci` unpacks or links a package, except for optional ones with machine code.
+    installed()::
+      local isOptional(path) = get(all[path], 'optional', false) || get(all[path], 'devOptional', false);
+      local omitted = [path + '/' for path in std.objectFields(all) if isOptional(path) && !runsHere(path)];
+      [
+        path
+        for path in std.objectFields(all)
+        if std.member('/' + path, '/node_modules/') && !get(all[path], 'inBundle', false) && !get(all[path], 'extraneous', false)
+        if !std.any([std.startsWith(path + '/', parent) for parent in omitted])
+      ],
+
     // Describes a package for bills of materials, with the packages inside its tarball.
     local inBundles = [it for it in std.objectFields(all) if get(all[it], 'inBundle', false)],
     local describe(path) = {
@@ -64,20 +78,25 @@ function(lock)
     },
     component(path):: describe(path) { bundled: [describe(it) for it in inBundles if std.startsWith(it, path + '/')] },
 
-    // Returns the arguments of `assize.fetch` for a package. The install scripts of `ignoreScripts` are not needed.
-    tarball(path, ignoreScripts=[])::
-      local entry = all[path];
-      local resolved = get(entry, 'resolved', '');
-      local isUrl = std.startsWith(resolved, 'http');
-      local isStrong(hash) = std.member(['sha512', 'sha256'], hash[:6]);
-      local hashes = std.filter(isStrong, std.split(get(entry, 'integrity', ''), ' '));
-      if resolved != '' && !isUrl then
-        error '`%s` comes from `%s`; only registries and addresses of tarballs are supported' % [title(path), resolved]
+    local resolved(path) = get(all[path], 'resolved', ''),
+    local isUrl(path) = std.startsWith(resolved(path), 'http'),
+    local strongHashes(path) =
+      [hash for hash in std.split(get(all[path], 'integrity', ''), ' ') if std.member(['sha512', 'sha256'], hash[:6])],
+
+    // Returns the reason why a package cannot be installed, or null. The install scripts of `ignoreScripts` are not needed.
+    obstacle(path, ignoreScripts=[])::
+      if resolved(path) != '' && !isUrl(path) then
+        '`%s` comes from `%s`; only registries and addresses of tarballs are supported' % [title(path), resolved(path)]
       else if !runsHere(path) then
-        error '`%s` runs only on %s' % [title(path), std.join(', ', get(entry, 'os', []) + get(entry, 'cpu', []))]
+        '`%s` runs only on %s' % [title(path), std.join(', ', get(all[path], 'os', []) + get(all[path], 'cpu', []))]
       else if needsScript(path, ignoreScripts) then
-        error '`%s` has an install script; if it works without the script, add `%s` to `ignoreScripts`' %
-              [title(path), nameOf(path)]
-      else if hashes == [] then error '`%s` has no SHA-512 or SHA-256 hash in package-lock.json' % title(path)
-      else { npm: '%s@%s' % [nameOf(path), entry.version], hash: hashes[0], [if isUrl then 'url']: resolved },
+        '`%s` has an install script; if it works without the script, add `%s` to `ignoreScripts`' %
+        [title(path), nameOf(path)]
+      else if strongHashes(path) == [] then '`%s` has no SHA-512 or SHA-256 hash in package-lock.json' % title(path),
+
+    // Returns the arguments of `assize.fetch` for a package.
+    tarball(path, ignoreScripts=[])::
+      local obstacle = self.obstacle(path, ignoreScripts);
+      if obstacle != null then error obstacle
+      else { npm: '%s@%s' % [nameOf(path), all[path].version], hash: strongHashes(path)[0], [if isUrl(path) then 'url']: resolved(path) },
   }
