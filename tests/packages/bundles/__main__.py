@@ -284,8 +284,8 @@ class Refusals(Project):
             f"{ESBUILD} --banner:js=//$(git rev-parse HEAD)": "`git` cannot run",
             f'{ESBUILD} --banner:js="//`date`"': "`date`",
             f'{ESBUILD} --banner:js="//$(hg id)"': "`hg`",
-            f"bash hidden.sh; {ESBUILD}": "`hg id`",
-            f"node hidden.cjs || true; {ESBUILD}": "`hg id`",
+            f"bash hidden.sh; {ESBUILD}": "`hg`",
+            f"node hidden.cjs || true; {ESBUILD}": "`hg`",
         }.items():
             with self.subTest(script):
                 self.create({"build": script}, {"hidden.cjs": hidden, "hidden.sh": "hg id || true"})
