@@ -21,15 +21,15 @@ function(assize, packages) {
     }),
 
   // The engine, with system calls and hooks for modules. It shares most objects with `qjs`.
-  host:: engine([], []),
-  // `extensions` are the names of further C files in `host`.
+  host:: engine({}, []),
+  // `extensions` maps the names of further C files to their directories.
   local engine(extensions, ldflags) =
     local cc = packages.cc { posix:: true, largeBuffers:: false };
     local src = tools.tree({ name: 'quickjs-patched', src: quickjs.src, patches: quickjs.patches });
     local files = ['dtoa.c', 'libregexp.c', 'libunicode.c'];
-    local object(name, headers, flags) = cc.object({
+    local object(name, headers, flags, from=assize.source('host')) = cc.object({
       name: name,
-      src: tools.select({ name: name, from: assize.source('host'), globs: [name + '.c'] }),
+      src: tools.select({ name: name, from: from, globs: [name + '.c'] }),
       file: name + '.c',
       headers: [src] + headers,
       flags: flags,
@@ -38,7 +38,7 @@ function(assize, packages) {
       name: 'host',
       objects: [object('host', [state.headers], []), object('engine', [], quickjs.flags), state.object] +
                cc.units({ name: 'quickjs', src: src, files: files, flags: quickjs.flags }) +
-               [object(name, [], []) for name in extensions],
+               [object(name, [], [], extensions[name]) for name in std.objectFields(extensions)],
       ldflags: ldflags,
     }),
 
@@ -109,7 +109,11 @@ function(assize, packages) {
   // The command `node` for build scripts.
   local node = tools.wrap({
     name: 'node',
-    add: { libexec: engine(['sandbox'], ['--wrap=JS_NewContext']), runtime: js.runtime, scripts: assize.source('bundle/node') },
+    add: {
+      libexec: engine({ sandbox: assize.source('bundle') }, ['--wrap=JS_NewContext']),
+      runtime: js.runtime,
+      scripts: assize.source('bundle/node'),
+    },
     programs: { node: { module: 'libexec/bin/host.wasm', args: ['/in/node/scripts/start.js'] } },
   }),
   bundle:: (import 'bundle/bundle.libsonnet')(assize, packages, node),

@@ -1,4 +1,4 @@
-// The functions of ../../host/sandbox.c, and what the processes of one build share.
+// The functions of ../sandbox.c, and what the processes of one build share.
 const fs = require('fs');
 
 /**

@@ -16,7 +16,7 @@ enum { SPAWN, LOAD, CALL, READ, ADDRESS };
 static JSContext *context;
 static JSValue sandbox;
 
-// ../bundle/node/sandbox.cjs describes the arguments. Each is a number or a `Uint8Array`.
+// node/sandbox.cjs describes the arguments. Each is a number or a `Uint8Array`.
 static JSValue perform(JSContext *ctx, JSValueConst this, int argc, JSValueConst *argv, int function) {
   uint32_t n[3] = {0};
   uint8_t *bytes[3] = {0};
