@@ -93,7 +93,7 @@ function(assize, packages, node) function(args)
       unavailable: { [inRoot(path)]: obstacle(path) for path in installed if !isLink(path) && obstacle(path) != null },
       refused: scripts.refused,
       notices: notice('bundling with the script %s', names) +
-               notice('checks and formatters do not run: %s', plan.leftOut) +
+               notice('left out, because they do not make the bundle: %s', plan.leftOut) +
                notice('the install scripts of dependencies do not run: %s', scripted),
     }) },
     steps: [packages.unix.files(['write', '--json-field', 'plan', '/tmp/.plan']), packages.sh.step('exec node /in/node/scripts/build.cjs')],

@@ -15,6 +15,8 @@ function(project, utilities)
   // These change files only with one of the `fixing` arguments.
   local formatters = words('biome eslint oxlint prettier standard stylelint ts-standard xo');
   local fixing = words('--fix --write -w --apply --apply-unsafe');
+  // These write a list of licences, which a finished bundle cannot contain. They need more of Node.js than we have.
+  local listers = words('generate-license-file license-checker license-checker-rseidelsohn license-report');
   local interpreters = words('node tsx ts-node');
   local builtins = words(': . [ cd exit export set source unset for case esac fi done } wait');
   local keywords = words('if then else elif while until do ! {');
@@ -151,8 +153,9 @@ function(project, utilities)
         else manager(command, bundled)
       else
         local found = simple(command);
+        if bundled && std.member(listers, head) then fact('check', textOf(command), 'true')
         // The author has committed the sources as the formatter has left them.
-        if details(found, 'formatter') != [] && !bundled then fact('check', found.text, 'true') else found;
+        else if details(found, 'formatter') != [] && !bundled then fact('check', found.text, 'true') else found;
 
     local body(event, bundled) =
       local commands = split(scripts[event] + if event == name then ' ' + textOf(extra) else '');

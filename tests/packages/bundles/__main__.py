@@ -190,10 +190,11 @@ class Scripts(Project):
 
     def test_checks_are_left_out_and_named(self):
         self.create({"pack": ESBUILD, "lint": "eslint . && prettier --write src", "prepare": "husky",
-                     "build": "rimraf dist && tsc --noEmit && tsc && npm run lint && npm run pack && jest"},
+                     "build": "rimraf dist && tsc --noEmit && tsc && npm run lint && npm run pack && jest",
+                     "postbuild": "generate-license-file --output NOTICE"},
                     {"tsconfig.json": '{\n  // "outDir": "x",\n  "compilerOptions": { "noEmit": true /* fast */ }\n}'})
         expected = self.native("pack")
-        self.assertIn("`prettier --write src`", self.build())
+        self.assertRegex(self.build(), "left out.*`generate-license-file.*`prettier --write src`")
         self.assertEqual(self.result(), expected)
 
     def test_only_script_that_bundles_is_chosen(self):
