@@ -1,5 +1,6 @@
 // Reads the value of a `package-lock.json`. A package is identified by its path, such as `node_modules/a`.
-function(lock)
+// `hashes` maps `name@version` to a hash, for packages that have none or only SHA-1.
+function(lock, hashes={})
   local get = std.get;
   local version = get(lock, 'lockfileVersion');
   local all =
@@ -81,7 +82,8 @@ function(lock)
     local resolved(path) = get(all[path], 'resolved', ''),
     local isUrl(path) = std.startsWith(resolved(path), 'http'),
     local strongHashes(path) =
-      [hash for hash in std.split(get(all[path], 'integrity', ''), ' ') if std.member(['sha512', 'sha256'], hash[:6])],
+      local given = get(hashes, '%s@%s' % [nameOf(path), get(all[path], 'version', '')], '');
+      [hash for hash in std.split(get(all[path], 'integrity', ''), ' ') + [given] if std.member(['sha512', 'sha256'], hash[:6])],
 
     // Returns the reason why a package cannot be installed, or null. The install scripts of `ignoreScripts` are not needed.
     obstacle(path, ignoreScripts=[])::

@@ -1,7 +1,7 @@
 // `js.bundle`, which runs a project's own script with esbuild. Its manual is docs/packaging/bundles.md.
 function(assize, packages, node) function(args)
   local passed = ['version', 'description', 'limits'];
-  local known = ['src', 'name', 'directory', 'script', 'env', 'compiler', 'esbuildHashes'] + passed;
+  local known = ['src', 'name', 'directory', 'script', 'env', 'compiler', 'hashes'] + passed;
   local unknown = [field for field in std.objectFieldsAll(args) if !std.member(known, field)];
   assert unknown == [] : 'js.bundle: unknown field `%s`; the fields are %s' % [unknown[0], std.join(', ', known)];
   assert std.objectHasAll(args, 'src') : 'js.bundle: set `src`';
@@ -28,7 +28,8 @@ function(assize, packages, node) function(args)
     if own != [] then own[0]
     else if foreign != [] then error 'js.bundle: the project has `%s`, and only the lock files of npm are supported' % foreign[0].name
     else error 'js.bundle: the project has no package-lock.json; run `npm install`, and commit that file';
-  local lock = (import '../npm.libsonnet')(std.parseJson(read(below(lockFile.root, lockFile.name))));
+  local hashes = std.get(args, 'hashes', {});
+  local lock = (import '../npm.libsonnet')(std.parseJson(read(below(lockFile.root, lockFile.name))), hashes);
   local member = std.join('/', segments(directory)[std.length(segments(lockFile.root)):]);
   local lockedVersion(name, default) = local path = lock.locate(member, name); if path == null then default else lock.entry(path).version;
 
@@ -63,7 +64,6 @@ function(assize, packages, node) function(args)
   local wanted = std.flatMap(function(field) std.objectFields(std.get(manifest, field, {})), ['dependencies', 'devDependencies']);
   local unlocked = [name for name in wanted if lock.locate(member, name) == null];
   local version = lockedVersion('esbuild', error 'js.bundle: `%s` has no esbuild, so its version is unknown' % lockFile.name);
-  local hashes = std.get(args, 'esbuildHashes', {});
   local compilerName = std.get(args, 'compiler', esbuild.choose(version, plan.callsBack, hashes));
 
   // esbuild's own install script only looks for its native program.

@@ -10,8 +10,8 @@ function(assize, packages, node)
     )] + ['syscall/js.' + name for name in packages.unix.words(|||
       finalizeRef stringVal valueGet valueSet valueIndex valueSetIndex valueLength valueCall valueNew valuePrepareString
       valueLoadString copyBytesToGo copyBytesToJS
-    |||)];
-  // Go 1.21 renamed the module `go` to `gojs`.
+    |||)] + ['debug'];
+  // Go 1.21 renamed the module `go` to `gojs`, and dropped `debug`.
   local forward(number, name) =
     '(func (export "go.%s") (export "gojs.%s") (param i32) (call $forward (i64.const %d) (local.get 0)))' % [name, name, number];
   local glue = std.strReplace(importstr 'go.wat', ';; IMPORTS', std.lines(std.mapWithIndex(forward, imports)));
@@ -42,7 +42,7 @@ function(assize, packages, node)
       local hash = std.get(hashes, location, std.get(table[name], version));
       assert hash != null :
              ('js.bundle: these packages know no build of esbuild %s for WebAssembly; ' % version) +
-             "set `esbuildHashes: { '%s': 'HASH' }` to the output of `npm view %s dist.integrity`" % [location, location];
+             "set `hashes: { '%s': 'HASH' }` to the output of `npm view %s dist.integrity`" % [location, location];
       local tarball = assize.fetch({ npm: location, hash: hash });
       local release = packages.tools.unpack({ name: 'esbuild', archive: tarball, strip: 1, only: ['esbuild.wasm'] });
       // `assize verify` recognizes the compiler of a build by its download.

@@ -117,7 +117,12 @@ class Compilers(Project):
     def command_line(self, esbuild):
         self.create({"build": f"""{ESBUILD} --sourcemap --legal-comments=linked --metafile=dist/meta.json \
             --define:V=\\"$npm_package_version\\" --banner:js='/* a && b; "c" */' &&
-            esbuild --minify --loader=ts <src/main.ts >dist/small.js"""}, packages=(esbuild,))
+            esbuild --minify --loader=ts <src/main.ts >dist/small.js &&
+            cd other && esbuild ../field.ts --bundle --outdir=../dist"""}, {
+            # This file must not apply outside its directory.
+            "other/tsconfig.json": '{"compilerOptions": {"useDefineForClassFields": false}}',
+            "field.ts": "export class A { a = 1 }",
+        }, (esbuild,))
         self.compare("build")
         self.assertIn(b"node_modules/supports-color/index.js", self.result()["dist/index.js"])
 
@@ -175,7 +180,7 @@ class Compilers(Project):
     def test_given_hash_is_checked(self):
         self.create({"build": ESBUILD})
         wrong = "sha512-" + "A" * 86 + "=="
-        self.assertIn(wrong, self.build(f"esbuildHashes: {{ '@esbuild/wasi-preview1@0.27.2': '{wrong}' }}", code=102))
+        self.assertIn(wrong, self.build(f"hashes: {{ '@esbuild/wasi-preview1@0.27.2': '{wrong}' }}", code=102))
 
 
 class Scripts(Project):
@@ -300,9 +305,13 @@ class Refusals(Project):
         self.write({"package-lock.json": json.dumps(lock)})
         self.compare("build")
         # `debug` would do without this package.
-        lock["packages"]["node_modules/supports-color"] = weak
+        used = lock["packages"]["node_modules/supports-color"]
+        strong, used["integrity"] = used["integrity"], weak["integrity"]
         self.write({"package-lock.json": json.dumps(lock)})
-        self.fails("supports-color 1.0.0")
+        self.fails("supports-color 7.2.0")
+        expected = self.result()
+        self.build(f"hashes: {{ 'supports-color@7.2.0': '{strong}' }}")
+        self.assertEqual(self.result(), expected)
 
     def test_other_lock_files_are_named(self):
         self.create({"build": ESBUILD})

@@ -59,8 +59,7 @@ function installCommands() {
   for (const name of ['tsx', 'ts-node']) define(name, 'exec node "$@"');
   define('shell-script', `exec bash -c '. ${__dirname}/missing.sh; . "$0"' "$@"`);
   define('npx', 'while case $1 in -*) ;; *) false ;; esac; do shift; done; exec "$@"');
-  if (require('./go.cjs').isInstalled()) define('esbuild', `exec node ${__dirname}/esbuild.cjs "$@"`);
-  else link('/in/esbuild/esbuild.wasm', ESBUILD);
+  define('esbuild', `exec node ${__dirname}/esbuild.cjs "$@"`);
 }
 
 /** Creates the project anew, without the files `omitted`. @type {(omitted: Set<string>) => void} */

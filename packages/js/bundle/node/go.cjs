@@ -126,6 +126,7 @@ const imports = {
   wasmExit: (stack) => process.exit(readInteger(stack + 8)),
   wasmWrite: (stack) => fs.writeSync(readInteger(stack + 8), readSlice(stack + 16)),
   resetMemoryDataView() {},
+  debug() {},
   nanotime1: (stack) => writeInteger(stack + 8, (performance.now() + 1) * 1e6),
   walltime(stack) {
     const now = Date.now();
@@ -208,7 +209,7 @@ function writeArguments(argv) {
 function start(args, files) {
   /** @type {string[]} */
   const names = JSON.parse(fs.readFileSync(IMPORTS, 'utf8'));
-  const functions = names.map((name) => imports[name.split('.')[1]]);
+  const functions = names.map((name) => imports[name.replace(/.*\./, '')]);
   sandbox.onCall = (number, stack) => void functions[number](stack);
   // Go reads these fields, which the runtime lacks.
   Object.assign(fs.Stats.prototype, { rdev: 0, blksize: 4096, blocks: 0 });
@@ -216,7 +217,10 @@ function start(args, files) {
   /** @type {(file: string, flags: number, mode: number, done: any) => void} */
   const open = (file, flags, mode, done) =>
     fs.open(file, flags & fs.constants.O_WRONLY ? flags : flags | fs.constants.O_RDONLY, mode, done);
-  const globals = { Array, Date, Object, Uint8Array, console, process, fs: { ...files, open }, path: require('path') };
+  // A child takes `/` for its own directory (SPEC §7.11), whose tsconfig.json would then apply to all files.
+  /** @type {(directory: string, done: any) => unknown} */
+  const readdir = (directory, done) => (directory === '/' ? setImmediate(done, null, []) : fs.readdir(directory, done));
+  const globals = { Array, Date, Object, Uint8Array, console, process, fs: { ...files, open, readdir }, path: require('path') };
   // Go knows the numbers of these values.
   for (const value of [NaN, 0, null, true, false, globals, events]) references[reference(value)] = Infinity;
   instance = sandbox.load(new TextEncoder().encode(MODULE));
