@@ -220,7 +220,16 @@ function start(args, files) {
   // A child takes `/` for its own directory (SPEC §7.11), whose tsconfig.json would then apply to all files.
   /** @type {(directory: string, done: any) => unknown} */
   const readdir = (directory, done) => (directory === '/' ? setImmediate(done, null, []) : fs.readdir(directory, done));
-  const globals = { Array, Date, Object, Uint8Array, console, process, fs: { ...files, open, readdir }, path: require('path') };
+  const globals = {
+    Array,
+    Date,
+    Object,
+    Uint8Array,
+    console,
+    process,
+    fs: { ...files, open, readdir },
+    path: require('path'),
+  };
   // Go knows the numbers of these values.
   for (const value of [NaN, 0, null, true, false, globals, events]) references[reference(value)] = Infinity;
   instance = sandbox.load(new TextEncoder().encode(MODULE));
