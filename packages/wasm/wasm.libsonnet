@@ -9,6 +9,9 @@ function(assize, packages) {
   local known = { [it]: it for it in generic + ['exception-handling', 'extended-const', 'multimemory', 'relaxed-simd', 'tail-call'] } +
                 { atomics: 'threads', 'nontrapping-fptoint': 'nontrapping-float-to-int', simd128: 'simd' },
 
+  local tools = (import 'tools/tools.libsonnet')(assize, packages),
+  local importRules = import 'imports.libsonnet',
+
   instructionSets:: {
     mvp: [],
     '1.0': ['mutable-globals'],
@@ -37,8 +40,8 @@ function(assize, packages) {
     args,
   described(args):: { [it]: args[it] for it in ['name', 'version', 'description', 'limits'] if it in args },
 
-  // The addition to a derivation that applies `wasmOpt` and `instructions` to the module at `path`.
-  // `used` lists the module's features, because a stripped module does not.
+  // The addition to a derivation that applies `wasmOpt` to the module at `path`, and checks it against `instructions`,
+  // `host` and `imports`. `used` lists the module's features, because a stripped module does not.
   finishing(args, path, used)::
     local given = std.get(args, 'wasmOpt', false);
     local flags = if given == true then ['-O'] else if given != false then given;
@@ -46,6 +49,7 @@ function(assize, packages) {
     assert flags == null || std.isArray(flags) : "`wasmOpt` must be true, false, or a list of arguments such as ['-Oz']";
     {
       inputs+: {
+        'check-imports': tools.imports,
         [if flags != null then 'wasm-opt']: std.get(packages['wasm-opt'], 'bare', packages['wasm-opt']),
         [if allowed != null then 'validate']: packages.stage0.validate,
       },
@@ -54,14 +58,27 @@ function(assize, packages) {
         args: ['wasm-opt', path, '-o', path, '--mvp-features'] + ['--enable-' + known[it] for it in used if it in known] +
               // Later versions have flags for two parts of other features.
               [it for it in flags if !std.member(['--enable-bulk-memory-opt', '--enable-call-indirect-overlong'], it)],
-      }]) + when(allowed != null, [{ run: '/in/validate', args: ['validate', path] + allowed }]),
+      }]) + when(allowed != null, [{ run: '/in/validate', args: ['validate', path] + allowed }]) +
+              [{ run: '/in/check-imports/bin/imports.wasm', args: ['imports', path] + importRules(args) }],
     },
+
+  // The addition to a derivation that lists the files `names` of its output in `checksums.txt`.
+  checksums(names):: {
+    inputs+: { checksums: tools.checksums },
+    steps+: [{
+      run: '/in/checksums/bin/checksums.wasm',
+      args: ['checksums'] + ['/out/' + name for name in std.sort(names)],
+      stdout: '/out/checksums.txt',
+    }],
+  },
+
+  oci(args):: (import 'oci.libsonnet')(assize, wasm, tools.oci, args),
 
   // Returns the module `NAME.wasm`, from C and C++ files and libraries.
   library(given)::
     local defaults = { files: [], libraries: [], ldflags: [], wasi: false, instructions: null, cc: packages.cc };
     local compiling = ['name', 'src', 'files', 'exclude', 'include', 'flags', 'limits'];
-    local fields = std.objectFields(defaults) + compiling + ['exports', 'wasmOpt', 'version', 'description'];
+    local fields = std.objectFields(defaults) + compiling + ['exports', 'imports', 'wasmOpt', 'version', 'description'];
     local args = defaults + wasm.checked('wasm.library', given, fields, ['name', 'exports']);
     local allowed = wasm.features(args.instructions);
     local cc = args.cc {

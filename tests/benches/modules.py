@@ -22,7 +22,7 @@ local assize = import 'assize.libsonnet', rust = (import '@packages').rust;
 local args = { src: assize.source('.', exclude=['target']), env: { RUN: '%s' } };
 local foreign = { build: assize.source('target/wasm32-unknown-unknown/release/app.wasm'), path: '/in/module' };
 {
-  module: rust.modules(args),
+  module: rust.modules(args { imports: ['*'] }),
   ours: rust.wasmPack(args { host: 'nodejs' }),
   theirs: rust { linkedModules(it):: [super.linkedModules(it)[0] + foreign] }.wasmPack(args { host: 'nodejs' }),
 }"""

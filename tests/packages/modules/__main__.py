@@ -25,6 +25,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))
 KEPT = CACHE / "assize-tests/rust"
 PYTHON = CACHE / "assize-ci/tools/python/bin/python"
 MANUAL = (HERE.parents[2] / "docs/packaging/modules.md").read_text()
+RELEASES = (HERE.parents[2] / "docs/packaging/releases.md").read_text()
 UNKNOWN = "wasm32-unknown-unknown"
 COMMIT = "git init -q && git add . && git -c user.name=a -c user.email=a@example.org commit -qm first"
 
@@ -43,7 +44,7 @@ class Project(unittest.TestCase):
         }
 
     def write(self, path, text):
-        (self.project / path).parent.mkdir(exist_ok=True)
+        (self.project / path).parent.mkdir(parents=True, exist_ok=True)
         (self.project / path).write_text(text)
 
     def read(self, path):
@@ -55,6 +56,12 @@ class Project(unittest.TestCase):
                               capture_output=True, text=True)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr[-4000:])
         return done.stderr if code else done.stdout
+
+    def follow(self, session):
+        """Runs the commands of a block in the manual, and compares their output."""
+        for line, expected in re.findall(r"^\$ (.*)\n((?:[^$].*\n)*)", session, re.M):
+            found = self.shell(f'{line} || echo "[exit code $?]"')
+            self.assertRegex(found, "(?s)^" + re.escape(expected).replace("…", ".*") + "$")
 
     def copy(self, name):
         shutil.copytree(HERE / "projects" / name, self.project, dirs_exist_ok=True)
@@ -209,9 +216,7 @@ class Npm(Project):
     def test_manual_has_documented_output(self):
         self.copy("app")
         for block in re.findall(r"```console\n(.*?)```", MANUAL, re.S):
-            for line, expected in re.findall(r"^\$ (.*)\n((?:[^$].*\n)*)", block, re.M):
-                found = self.shell(f'{line} || echo "[exit code $?]"')
-                self.assertRegex(found, "(?s)^" + re.escape(expected).replace("…", ".*") + "$")
+            self.follow(block)
         self.assertEqual(self.read("build.jsonnet").decode(), re.search(r"```jsonnet\n(.*?)```", MANUAL, re.S)[1])
 
     def test_node_installs_and_calls_the_package(self):
@@ -245,8 +250,19 @@ class Npm(Project):
 
     def test_imports_have_the_names_that_cargo_gets(self):
         self.copy("app")
-        self.build("rust.modules", "")
+        self.build("rust.modules", "imports: ['__wbindgen_*']")
         self.assert_like_cargo("app", UNKNOWN)
+
+    def test_module_without_its_javascript_fails(self):
+        self.copy("app")
+        for call, fields in [("rust.modules", ""), ("rust.workspace", f"target: '{UNKNOWN}'")]:
+            self.assertRegex(self.build(call, fields, code=100), r"(?s)__wbindgen_placeholder__\.__wb.*`rust.wasmPack`")
+
+    def test_package_with_an_undefined_symbol_fails(self):
+        self.copy("app")
+        self.shell("cat >>src/lib.rs", stdin="""extern "C" { fn absent(); }
+            #[wasm_bindgen::prelude::wasm_bindgen] pub fn call() { unsafe { absent() } }""")
+        self.assertIn("env.absent", self.build("rust.wasmPack", "wasmOpt: false", code=100))
 
     def test_old_wasm_bindgen_and_settings_of_wasm_pack_apply(self):
         self.copy("app")
@@ -276,9 +292,47 @@ class Hosts(Project):
             instance = linker.instantiate(store, component.Component.from_file(store.engine, 'pkg/component.wasm'))
             print(instance.get_func(store, 'count')(store, 'a b a'))"""), "2\n")
 
-    def test_cosmwasm_check_accepts_a_contract(self):
-        self.adopt("cosmwasm")
+
+class Contracts(Project):
+    def assert_optimized(self, name):
+        """Checks the list in `pkg`, and compares its contract with one that wasm-opt has not seen."""
+        self.assertEqual(self.shell("cd pkg && sha256sum --check --strict checksums.txt"), f"{name}.wasm: OK\n")
+        optimized = self.read(f"pkg/{name}.wasm")
+        self.assertNotIn(("custom", "name", b""), interface(optimized))
+        self.build(f"rust.{name}", "wasmOpt: false")
+        self.assertLess(len(optimized), len(self.read(f"pkg/{name}.wasm")))
+
+    def assert_foreign_import_fails(self, name):
+        self.shell("cat >>src/lib.rs", stdin="""extern "C" { fn absent(); }
+            #[no_mangle] pub unsafe extern "C" fn call() { absent() }""")
+        self.assertIn("env.absent", self.build(f"rust.{name}", "", code=100))
+
+    def test_cosmwasm_check_accepts_the_contract_of_the_manual(self):
+        self.copy("cosmwasm")
+        self.follow(re.findall(r"```console\n(.*?)```", RELEASES, re.S)[-1])
         self.assertIn("passed checks", self.shell("cosmwasm-check pkg/cosmwasm.wasm"))
+        self.assert_optimized("cosmwasm")
+        self.assert_foreign_import_fails("cosmwasm")
+
+    def test_cosmwasm_workspace_gives_the_builds_of_its_contracts(self):
+        self.write("Cargo.toml", 'workspace = { members = ["contracts/*", "shared"], resolver = "2" }')
+        for directory in ["contracts/one", "contracts/two", "shared"]:
+            self.write(f"{directory}/Cargo.toml", f"""lib.crate-type = ["cdylib"]
+                features = {{ default = ["usual"], usual = [], extra = [] }}
+                [package]\nname = "{Path(directory).name}"\nversion = "1.0.0"\n""")
+            self.write(f"{directory}/src/lib.rs", """#[no_mangle] pub extern "C" fn features() -> u8 {
+                cfg!(feature = "usual") as u8 + 2 * cfg!(feature = "extra") as u8 }""")
+        self.shell("cargo generate-lockfile && cat >>contracts/two/Cargo.toml", stdin="""[package.metadata.optimizer]
+            builds = [{ name = "both", features = ["extra"] }, { name = "bare", default-features = false }]\n""")
+        self.build("rust.cosmwasm", "")
+        names = re.findall(r"  (.*)\.wasm", self.read("pkg/checksums.txt").decode())
+        self.assertEqual([(name, int(self.call(name, "it.features()"))) for name in names],
+                         [("one", 1), ("two-bare", 0), ("two-both", 3), ("two", 1)])
+        self.shell("echo standard-build = false >>contracts/two/Cargo.toml")
+        self.build("rust.cosmwasm", "packages: ['shared', 'two']")
+        self.assertEqual(self.shell("echo pkg/*.wasm"), "pkg/shared.wasm pkg/two-bare.wasm pkg/two-both.wasm\n")
+        self.shell("echo profile = 1 >>contracts/two/Cargo.toml")
+        self.assertIn("unknown field `profile`", self.build("rust.cosmwasm", "", code=3))
 
     def test_soroban_runs_a_contract(self):
         self.adopt("soroban")
@@ -286,6 +340,13 @@ class Hosts(Project):
                   if kind == 0 and section.sized() == b"contractspecv0"]
         self.assertEqual([spec.count(name) for name in (b"split", b"Halves", b"Unused")], [1, 2, 0])
         self.assertIn("1 passed", self.shell("cargo test --locked --config profile.dev.debug=0 --test host"))
+        self.assert_optimized("soroban")
+        self.assert_foreign_import_fails("soroban")
+
+    def test_soroban_warns_without_overflow_checks(self):
+        self.adopt("soroban")
+        self.assertNotIn("wraps around", self.shell("assize eval 2>&1"))
+        self.assertIn("wraps around", self.shell("sed -i /overflow-checks/d Cargo.toml && assize eval 2>&1"))
 
 
 unittest.main()

@@ -59,7 +59,7 @@ def row(top, crate, fields):
     target = fields.get("target", "wasm32-unknown-unknown")
     options = ["--features", ",".join(fields.get("features", []))]
     options += ["--no-default-features"] * ("noDefaultFeatures" in fields)
-    call = f"(import '@packages').rust.modules({json.dumps(fields)} + {{ src: assize.source('.') }})"
+    call = f"(import '@packages').rust.modules({json.dumps(fields)} + {{ src: assize.source('.'), imports: ['*'] }})"
     (project / "build.jsonnet").write_text(f"local assize = import 'assize.libsonnet'; {call}")
     result = top / f"{project.name}.out"
     ours = run(project, "assize", "add", "packages", "builtin") or run(project, "assize", "build", "-o", result)

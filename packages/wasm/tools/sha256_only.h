@@ -1,0 +1,2 @@
+// The configuration of Mbed TLS.
+#define MBEDTLS_SHA256_C
