@@ -74,10 +74,11 @@ function(assize, packages) {
       steps+: [{ run: '/in/shake/bin/soroban-shake.wasm', args: ['soroban-shake', '/out/%s.wasm' % module.name] }],
     },
 
-  local warnedOfOverflows(module) =
-    if !std.member(module.flags, '-Coverflow-checks=false') then module
-    else std.trace('the arithmetic of `%s` wraps around, which `stellar contract build` refuses; set `overflow-checks = true` in the profile' %
-                   module.name, module),
+  local warnedOfOverflows(all, built) =
+    local names = [module.name for module in all if std.member(module.flags, '-Coverflow-checks=false')];
+    local warning = 'the arithmetic of `%s` wraps around, which `stellar contract build` refuses; set `overflow-checks = true` in the profile';
+    // An evaluation starts again after each build that it needs. Asking for `drv` first keeps the warning for the last round.
+    if names != [] && built.drv != null then std.trace(warning % std.join('`, `', names), built) else built,
 
   // Follows `stellar contract build`.
   soroban(given)::
@@ -88,9 +89,10 @@ function(assize, packages) {
       wasmOpt: ['-Oz', '--converge'],
     }) + { overrides+: { 'soroban-sdk'+: { env+: { SOROBAN_SDK_BUILD_SYSTEM_SUPPORTS_SPEC_SHAKING_V2: '1' } } } };
     local allowed = wasm.features(args.instructions);
-    contracts(args, [
+    local all = [
       // The optimizer may use instructions that the compiler does not.
-      warnedOfOverflows(module) { edit: shaking(module), features: std.set(module.plan.features + if allowed == null then [] else allowed) }
+      module { edit: shaking(module), features: std.set(module.plan.features + if allowed == null then [] else allowed) }
       for module in rust.linkedModules(args)
-    ]),
+    ];
+    warnedOfOverflows(all, contracts(args, all)),
 }
