@@ -49,6 +49,7 @@ pub mod internal;
 mod logins;
 pub mod newest;
 mod npm;
+mod npm_shortcut;
 mod origin;
 mod partial;
 mod probe;
@@ -320,6 +321,12 @@ impl Fetching<'_> {
         location: &Location,
     ) -> Result<PathBuf, FetchError> {
         let scratch = self.prepare_client(npm::NAME, location)?;
+        if let Some((client, url)) = npm_shortcut::find(name, version, scratch.path(), &self.job) {
+            match self.download(&client, &url, location.to_string()) {
+                Ok(path) => return Ok(path),
+                Err(_) => npm_shortcut::close(),
+            }
+        }
         match npm::pack(name, version, scratch.path(), self.job.config, self.job.cancel) {
             Err(FetchError::MissingClient { .. }) => {
                 let (client, url) = npm::find(name, version, &mut self.job)?;

@@ -54,6 +54,13 @@ pub(super) fn pack(
     tarballs.next().ok_or(FetchError::MissingResult { client: NAME, missing: "tarball" })
 }
 
+/// Returns npm's settings, or null if it cannot list them.
+pub(super) fn settings(scratch: &Path, job: &Job) -> serde_json::Value {
+    let listed = client("npm:", scratch, job.config)
+        .and_then(|client| client.run(&["config", "list", "--json"], job.cancel));
+    listed.ok().and_then(|json| serde_json::from_str(&json).ok()).unwrap_or_default()
+}
+
 /// Returns the version that has the tag `latest`.
 pub(super) fn newest(
     name: &str,
