@@ -2,29 +2,16 @@
 function(assize, packages, rust)
   local when(condition, list) = if condition then list else [];
 
-  local converter = assize.derivation({
-    name: 'rust-bitcode',
-    inputs: rust.toolchain { src: assize.source('tools/bitcode.rs'), process: assize.source('compiler/src/process.rs') },
-    steps: rust.compile(['/in/src', '--edition=2024', '-Copt-level=1'], '/build/crate.o', '1') +
-           [rust.link(['--strip-all'], '/out/bitcode.wasm')],
-  });
-
   function(plan, instructions)
     local hasWasi = std.member(plan.target, 'wasi');
     local isModule = plan.modules || !hasWasi;
     local triple = if hasWasi then plan.target else 'wasm32-unknown-unknown';
     local directory = 'lib/rustlib/%s/lib' % plan.target;
     local isNarrowed = packages.wasm.narrows(plan.target, instructions);
-    local official = rust.libraries[plan.target];
     // In a program, the system layer replaces functions of the library, whose bitcode says that they never return.
-    local library = if !isModule || !plan.lto && !isNarrowed then official else assize.run({
-      name: 'rust-std-bitcode',
-      tool: converter,
-      program: 'bitcode.wasm',
-      inputs: { std: official, clang: rust.toolchain.clang },
-      args: ['/in/std/' + directory, '/out/' + directory, triple] +
-            [if isNarrowed then 'mvp' else 'generic', if plan.debug then 'debug' else 'strip'],
-    });
+    local library =
+      if !isModule || !plan.lto && !isNarrowed then rust.libraries[plan.target]
+      else rust.bitcodeLibrary(plan.target, if isNarrowed then 'mvp' else 'generic', if plan.debug then 'debug' else 'strip');
     // Build scripts may run rustc for either target.
     local libraries = if plan.target == 'wasm32-wasip1' then library else packages.unix.merge('rust-std', [rust.std, library]);
     local plain = rust + rust.targets[plan.target];
@@ -63,6 +50,13 @@ function(assize, packages, rust)
       [if plan.target == 'wasm32-wasip2' then 'finish']:: packages.wasip2.library,
     };
 
+    local exporting = {
+      compile(flags, object, optLevel, before=[])::
+        super.compile(flags, object, optLevel, before) +
+        when(std.member(flags, '--crate-type=bin'), [{ run: '/in/exports/exports.wasm', args: ['exports'] }]),
+      finish(path):: super.finish(path) + { inputs+: { exports: rust.singleFileTool('exports', assize.source('tools/exports.rs')) } },
+    };
+
     if isModule then plain + bitcode + module
-    else if plan.lto || plan.rustflags != [] then plain + bitcode
-    else plain
+    // The set's own tools, which have the first rules, export nothing.
+    else (if plan.lto || plan.rustflags != [] then plain + bitcode else plain) + if rust.rules > 1 then exporting else {}

@@ -6,7 +6,7 @@ function(assize, packages) {
   local when(condition, list) = if condition then list else [],
 
   // The lock file of the official command pins the library and its dependencies.
-  local bindgen(version, hash) = rust.tool('wasm-bindgen', assize.derivation({
+  local driver(version, hash) = rust.tool('wasm-bindgen', assize.derivation({
     name: 'wasm-bindgen-%s-driver' % version,
     inputs: {
       files: packages.tools.files,
@@ -27,6 +27,12 @@ function(assize, packages) {
     ],
   })),
 
+  // Returns the `name` and the `recipe` of the file with a version of wasm-bindgen.
+  bindgen(version, hash):: {
+    name: 'wasm-bindgen-%s.wasm' % version,
+    recipe: packages.prepared.program(self.name, driver(version, hash), 'wasm-bindgen'),
+  },
+
   local bindgenOf(args, module) =
     local versions = [it.version for it in module.plan.used if it.name == 'wasm-bindgen'];
     local hashes = (import 'bindgen.json') + args.bindgenHashes;
@@ -35,7 +41,9 @@ function(assize, packages) {
       'rust.wasmPack: these packages do not know wasm-bindgen %(it)s. If it is older than 0.2.88, run `cargo update wasm-bindgen`. ' +
       "Otherwise, add `bindgenHashes: { '%(it)s': 'sha256:HEX' }`, with the checksum of the crate wasm-bindgen-cli"
     ) % { it: versions[0] };
-    bindgen(versions[0], hashes[versions[0]]),
+    local tool = rust.bindgen(versions[0], hashes[versions[0]]);
+    local component = { purl: 'pkg:cargo/wasm-bindgen-cli@' + versions[0], license: 'MIT OR Apache-2.0' };
+    { name: tool.name, output: packages.prepared.output(tool.name, tool.recipe, [component]) },
 
   // The table `[package.metadata.wasm-pack.profile.NAME]`, with its defaults.
   local settingsOf(args, manifest) =
@@ -91,13 +99,13 @@ function(assize, packages) {
     assert std.length(all) == 1 : 'rust.wasmPack: set `packages` to one of %s' % [[it.plan.manifest.name for it in all]];
     local module = all[0], manifest = module.plan.manifest;
     local name = if args.outName == null then module.name else args.outName;
-    local settings = settingsOf(args, manifest), documents = documentsOf(module);
+    local settings = settingsOf(args, manifest), documents = documentsOf(module), bindgen = bindgenOf(args, module);
     assize.derivation({
       name: manifest.name,
       version: manifest.version,
       description: std.get(manifest, 'description'),
       // wasm-bindgen reads the crate's own `package.json`, at the path that it had for the compiler.
-      inputs: { bindgen: bindgenOf(args, module), module: module.build, src: module.src },
+      inputs: { bindgen: bindgen.output, module: module.build, src: module.src },
       stdin: {
         module: module.path,
         name: name,
@@ -107,6 +115,6 @@ function(assize, packages) {
         copies: documents,
         package: if args.host != 'deno' then packageOf(args, manifest, name, documents),
       },
-      steps: [{ run: '/in/bindgen/bin/wasm-bindgen.wasm', args: ['wasm-bindgen'] }],
+      steps: [{ run: '/in/bindgen/' + bindgen.name, args: ['wasm-bindgen'] }],
     } + wasm.finishing({ wasmOpt: settings.wasmOpt } + args, '/out/%s_bg.wasm' % name, module.plan.features) + wasm.described(args)),
 }

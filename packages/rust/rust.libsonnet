@@ -63,6 +63,14 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
       ), ['host', 'plugin']),
     }),
 
+    // Builds `NAME.wasm` from one file, which may run child processes.
+    singleFileTool(name, file):: assize.derivation({
+      name: 'rust-' + name,
+      inputs: rust.toolchain { src: file, process: assize.source('compiler/src/process.rs') },
+      steps: rust.compile(['/in/src', '--edition=2024', '-Copt-level=1'], '/build/crate.o', '1') +
+             [rust.link(['--strip-all'], '/out/%s.wasm' % name)],
+    }),
+
     // The same compiler, for programs whose `std::process::Command` must work.
     withCommands:: rust {
       local library = assize.derivation({

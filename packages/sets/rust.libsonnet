@@ -6,12 +6,19 @@ local assize = import 'assize.libsonnet';
 
   // Hidden, because no registry has the compiler; see rust/README.md.
   rust:: (import '../rust/rust.libsonnet')(assize, packages.cc, packages.tools, packages.wasip2) +
-         (import '../rust/macros.libsonnet')(assize, packages) +
+         (import '../rust/macros.libsonnet')(assize, packages) + (import '../rust/bitcode.libsonnet')(assize, packages) +
          (import '../rust/modules.libsonnet')(assize, packages) + (import '../rust/npm.libsonnet')(assize, packages) + {
     rules:: 3,
     compilerFor(plan, args)::
       (import '../rust/link.libsonnet')(assize, packages, self)(plan, packages.wasm.features(std.get(args, 'instructions'))),
+
+    // The names of the crates whose code or macros go into a package. `assize init` finds the host by them.
+    compiledCrates(args)::
+      local modules = self.units(args { modules: true });
+      local plan = (if modules != [] then modules else self.units(args))[0].plan;
+      std.set([plan.packages[unit.package].name for unit in plan.units if !unit.isHost || unit.kind == 'macro']),
   },
+  prepared:: (import '../prepared/prepared.libsonnet')(assize, packages),
 
   difft:: (import '../difftastic/difftastic.libsonnet')(assize, packages),
   fd:: (import '../fd/fd.libsonnet')(assize, packages),

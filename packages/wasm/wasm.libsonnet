@@ -50,11 +50,11 @@ function(assize, packages) {
     {
       inputs+: {
         'check-imports': tools.imports,
-        [if flags != null then 'wasm-opt']: std.get(packages['wasm-opt'], 'bare', packages['wasm-opt']),
+        [if flags != null then 'wasm-opt']: packages.prepared.wasmOpt.output,
         [if allowed != null then 'validate']: packages.stage0.validate,
       },
       steps+: when(flags != null, [{
-        run: '/in/wasm-opt/bin/wasm-opt.wasm',
+        run: '/in/wasm-opt/' + packages.prepared.wasmOpt.name,
         args: ['wasm-opt', path, '-o', path, '--mvp-features'] + ['--enable-' + known[it] for it in used if it in known] +
               // Later versions have flags for two parts of other features.
               [it for it in flags if !std.member(['--enable-bulk-memory-opt', '--enable-call-indirect-overlong'], it)],

@@ -57,8 +57,10 @@ fn main() -> Result {
     }
     // `files copy` would keep a symlink, which leads nowhere in the package.
     for (to, from) in job["copies"].as_object().into_iter().flatten() {
-        let content =
-            fs::read(text(from)).map_err(|error| format!("cannot read {from}: {error}"))?;
+        let content = fs::read(text(from)).map_err(|error| match fs::read_link(text(from)) {
+            Ok(target) => format!("{from} is a symlink to {target:?}, which the source lacks"),
+            Err(_) => format!("cannot read {from}: {error}"),
+        })?;
         fs::write(Path::new("/out").join(to), content)?;
     }
     Ok(fs::write("/out/.gitignore", "*")?)

@@ -1,7 +1,7 @@
 //! Turns the official standard library into bitcode that wasm-ld can optimize with other crates.
 //!
 //! ```text
-//! bitcode FROM TO TRIPLE PROCESSOR debug|strip
+//! bitcode DIRECTORY ARCHIVE TRIPLE PROCESSOR debug|strip
 //! ```
 //!
 //! Each official object also contains its bitcode, but in the form for ThinLTO, which the linker
@@ -15,7 +15,6 @@ use std::{
     fs::{self, File},
     io,
     os::fd::AsRawFd as _,
-    path::Path,
 };
 
 /// The crates that only tests and macros use. These are never optimized as a whole.
@@ -24,6 +23,9 @@ const UNUSED: [&str; 3] = ["libgetopts-", "libproc_macro-", "libtest-"];
 /// The crates that remain rlibs. Calls into `compiler_builtins` appear only after the optimization.
 /// The compiler asks for the C library only when it finds the rlib of `libc`.
 const RUNTIME: [&str; 2] = ["libcompiler_builtins-", "liblibc-"];
+
+/// The directory for the members of the archive.
+const CRATES: &str = "/tmp/crates";
 
 /// Runs a tool of LLVM, and returns its output. No argument has a space.
 fn llvm(line: &str) -> io::Result<Vec<u8>> {
@@ -63,7 +65,7 @@ impl Settings {
             || UNUSED.iter().any(|it| from.contains(it))
             || is_runtime && self.processor == "generic"
         {
-            return copy(from.as_ref(), to.as_ref());
+            return copy(from, to);
         }
         llvm(&format!("ar x --output=/build {from}"))?;
         let names = String::from_utf8_lossy(&llvm(&format!("ar t {from}"))?).into_owned();
@@ -78,18 +80,24 @@ impl Settings {
                 self.compile(only, &format!("-flto -o {}", to.replace(".rlib", ".o")))
             }
             // Besides its metadata, this rlib has C code.
-            _ => copy(from.as_ref(), to.as_ref()),
+            _ => copy(from, to),
         }
     }
 }
 
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    if from.is_file() {
-        return fs::write(to, fs::read(from)?);
+fn copy(from: &str, to: &str) -> io::Result<()> {
+    fs::write(to, fs::read(from)?)
+}
+
+/// Returns the sorted names of the files in a directory. The C library is in a subdirectory.
+fn names(directory: &str) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        names.extend(entry.path().is_file().then(|| entry.file_name().display().to_string()));
     }
-    fs::create_dir_all(to)?;
-    fs::read_dir(from)?
-        .try_for_each(|it| it.and_then(|it| copy(&it.path(), &to.join(it.file_name()))))
+    names.sort();
+    Ok(names)
 }
 
 fn main() -> io::Result<()> {
@@ -99,10 +107,11 @@ fn main() -> io::Result<()> {
         return Err(io::Error::other("expected five arguments"));
     };
     let settings = Settings { triple, processor, keeps_debug: debug == "debug" };
-    fs::create_dir_all(&to)?;
-    for entry in fs::read_dir(&from)? {
-        let name = entry?.file_name().display().to_string();
-        settings.convert(&format!("{from}/{name}"), &format!("{to}/{name}"))?;
+    fs::create_dir_all(CRATES)?;
+    for name in names(&from)? {
+        settings.convert(&format!("{from}/{name}"), &format!("{CRATES}/{name}"))?;
     }
-    Ok(())
+    let members = Vec::from_iter(names(CRATES)?.iter().map(|name| format!("{CRATES}/{name}")));
+    llvm(&format!("ar rcSD --format=gnu /tmp/crates.a {}", members.join(" ")))?;
+    copy("/tmp/crates.a", &to)
 }
