@@ -215,6 +215,20 @@ class Compilers(WithAssize):
         forge(good)
         self.assertIn(nar, self.shell(self.assize, "build"))
 
+    def test_next_release_keeps_the_compilers_of_earlier_sets(self):
+        nar = self.pin("cc.wasm")
+        self.publish(self.top)
+        (self.top / "set/c").mkdir(parents=True)
+        shutil.copy(self.top / "files.json", self.top / "set/c")
+        self.shell("sh", "-c", f"'{self.assize}' nar dump set | zstd >set.nar.zst")
+        script = [ROOT / "cli/dist/earlier-compilers", "next", "set.nar.zst"]
+        self.assertIn("no recipe makes", self.shell(*script, code=4, ASSIZE=self.assize, ASSIZE_RELEASE_URL=""))
+        self.shell(*script, ASSIZE=self.assize)
+        shutil.rmtree(self.files)
+        (self.top / "next").rename(self.files)
+        self.finish()
+        self.assertIn(nar, self.shell(self.assize, "build", ASSIZE_HOME=self.top / "empty"))
+
     def test_server_learns_no_other_hash(self):
         self.finish()
         self.pin("private.wasm")
@@ -268,7 +282,7 @@ class Pinned(WithAssize):
         directory = Path(os.environ["PINNED"])
         self.publish(directory)
         pinned = (ROOT / "packages" / directory.name / "files.json").read_text()
-        fetches = "std.mapWithKey(function(name, it) (import 'assize.libsonnet').fetch(it { name: name }), %s)"
+        fetches = "std.mapWithKey(function(name, it) (import 'assize.libsonnet').fetch({ name: name, archive: it.archive, hash: it.hash }), %s)"
         (self.top / "build.jsonnet").write_text(fetches % pinned)
         said = self.shell(self.assize, "build", "--all")
         for row in json.loads(pinned).values():
