@@ -10,7 +10,6 @@
 #![forbid(unsafe_code)]
 
 mod args;
-mod artefact;
 mod build_output;
 mod commands;
 mod confirm;

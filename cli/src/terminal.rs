@@ -187,11 +187,8 @@ impl Console for Terminal {
     }
 
     fn offer(&self, recipe: &Recipe) {
-        let request = format!(
-            "No release or group provides the compiler for `{}`. Assize can make it now:",
-            recipe.name
-        );
-        let details = [format!("its own recipe runs outside the sandbox, {}", recipe.needs)];
+        let request = format!("The build needs `{}`. Assize can make it now:", recipe.name);
+        let details = ["its own recipe runs outside the sandbox".into()];
         if confirm::ask(self.json, &request, &details).is_ok()
             && let Err(error) = crate::recipe::run(recipe)
         {

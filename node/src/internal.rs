@@ -41,7 +41,6 @@ macro_rules! export {
 export! {
     advisories from crate::machine::inspect;
     bills from crate::machine::inspect;
-    cargo_init from crate::machine::project;
     catalogue from crate::machine::inspect;
     compiler_recipes from crate::machine::build;
     consent from crate::machine::install;
@@ -55,11 +54,13 @@ export! {
     packages from crate::machine::votes;
     pin_changes from crate::machine::install;
     pinning from crate::machine::install;
+    prepared_tools from crate::machine::build;
     producers from crate::machine::votes;
     pushing from crate::machine::group;
     reproducing from crate::machine::build;
     rival_versions from crate::machine::group;
     set_updates from crate;
+    setup from crate::machine::project;
     shipped_files from crate::machine::inspect;
     subjects from crate::machine::inspect;
     summaries from crate::machine::votes;

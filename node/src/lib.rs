@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 #![deny(clippy::print_stdout, clippy::print_stderr, clippy::exit)]
 
+mod archives;
 mod builders;
 pub mod compat;
 pub mod config;
@@ -28,6 +29,7 @@ pub mod running;
 pub mod schedule;
 mod set_updates;
 pub mod sets;
+mod setup;
 pub mod substitute;
 pub mod supplier;
 pub mod template;

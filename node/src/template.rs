@@ -38,6 +38,10 @@ const CARGO_BUILD: &str = "\
 packages.rust.workspace({ src: assize.source('.') })
 ";
 
+const NPM_BUILD: &str = "\
+packages.js.bundle({ src: assize.source('.') })
+";
+
 const MAKE_BUILD: &str = "\
 {
   // Configures, builds, tests and installs the project with its own build system.
@@ -77,17 +81,26 @@ pub fn is_cargo(directory: &Path) -> bool {
     directory.join("Cargo.toml").exists()
 }
 
+/// The names of Makefiles, and of the script that writes one.
+const MAKE_FILES: [&str; 4] = ["configure", "GNUmakefile", "Makefile", "makefile"];
+
+/// The files of the other build systems. `sh.program` decides which it uses.
+const SYSTEM_FILES: [&str; 4] = ["CMakeLists.txt", "configure.ac", "configure.in", "meson.build"];
+
+/// The directories in which sources are sought.
+const USUAL_DIRECTORIES: [&str; 4] = [".", "lib", "source", "src"];
+
 /// Returns `true` if `directory` has a Makefile, or a script that writes one.
 pub fn is_make(directory: &Path) -> bool {
-    ["configure", "GNUmakefile", "Makefile", "makefile"]
-        .iter()
-        .any(|name| directory.join(name).is_file())
+    first_file(directory, &MAKE_FILES).is_some()
 }
 
-/// `sh.program` decides which of these it uses.
-fn has_build_system(directory: &Path) -> bool {
-    let others = ["CMakeLists.txt", "configure.ac", "configure.in", "meson.build"];
-    is_make(directory) || others.iter().any(|name| directory.join(name).is_file())
+fn first_file(directory: &Path, names: &[&'static str]) -> Option<&'static str> {
+    names.iter().copied().find(|name| directory.join(name).is_file())
+}
+
+fn has_sources(project: &Path, extensions: &[&str]) -> bool {
+    USUAL_DIRECTORIES.iter().any(|inside| !sources(&project.join(inside), extensions).is_empty())
 }
 
 fn sources(directory: &Path, extensions: &[&str]) -> Vec<PathBuf> {
@@ -108,13 +121,10 @@ fn mentions(project: &Path, directories: &[&str], extensions: &[&str], texts: &[
 
 /// Returns the fields of `sh.program` that the sources call for.
 fn fields(project: &Path) -> String {
-    let usual = [".", "lib", "source", "src"];
-    let is_cxx = usual
-        .iter()
-        .any(|directory| !sources(&project.join(directory), &["cc", "cpp", "cxx"]).is_empty());
+    let is_cxx = has_sources(project, &["cc", "cpp", "cxx"]);
     let calls =
         ["system(", "system (", "popen(", "popen (", "/bin/sh", "posix_spawnp", "execvp", "execlp"];
-    let runs_commands = mentions(project, &usual, &["c", "cc", "cpp", "cxx"], &calls);
+    let runs_commands = mentions(project, &USUAL_DIRECTORIES, &["c", "cc", "cpp", "cxx"], &calls);
     let mut fields = String::new();
     if is_cxx {
         fields += "\n    exceptions:: true,";
@@ -133,43 +143,93 @@ pub(crate) fn existing(directory: &Path) -> Option<PathBuf> {
         .find(|path| path.symlink_metadata().is_ok())
 }
 
+/// The build file for the sources in a directory.
+pub(crate) struct Template {
+    pub(crate) kind: Kind,
+    /// The file that has decided the kind.
+    pub(crate) file: String,
+    /// The text after the imports.
+    pub(crate) text: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Cargo,
+    Npm,
+    BuildSystem,
+    C,
+    CWithoutMain,
+}
+
+/// Returns `None` if a directory has neither a build system nor C files.
+pub(crate) fn for_sources(directory: &Path, name: &Name) -> Option<Template> {
+    let template = |kind, file: &str, text| Some(Template { kind, file: file.into(), text });
+    if is_cargo(directory) {
+        let calls = ["process::Command", "process::{Command", "Stdio"];
+        let text = match mentions(directory, &["src", "src/bin"], &["rs"], &calls) {
+            true => CARGO_BUILD.replace("rust.", "rust.withCommands."),
+            false => CARGO_BUILD.into(),
+        };
+        return template(Kind::Cargo, "Cargo.toml", text);
+    }
+    let system = first_file(directory, &SYSTEM_FILES);
+    // A project in JavaScript may have a Makefile for its chores.
+    if system.is_none()
+        && has_scripts(directory)
+        && !has_sources(directory, &["c", "cc", "cpp", "cxx"])
+    {
+        return template(Kind::Npm, "package.json", NPM_BUILD.into());
+    }
+    if let Some(file) = system.or(first_file(directory, &MAKE_FILES)) {
+        let text = MAKE_BUILD.replace("FIELDS", &fields(directory)).replace("NAME", name.as_str());
+        return template(Kind::BuildSystem, file, text);
+    }
+    for_c_files(directory, name)
+}
+
+fn has_scripts(directory: &Path) -> bool {
+    let text = local::document::read(&directory.join("package.json"), SOURCE_BYTES_MAX);
+    text.ok().flatten().is_some_and(|text| text.contains("\"scripts\""))
+}
+
+fn for_c_files(directory: &Path, name: &Name) -> Option<Template> {
+    let has_c = |inside: &&str| !sources(&directory.join(inside), &["c"]).is_empty();
+    let place = ["src", "."].into_iter().find(has_c)?;
+    let sources = match (place, directory.join("include").is_dir()) {
+        ("src", false) => "src: assize.source('src'), files: ['**/*.c']",
+        ("src", true) => "src: assize.source('.'), files: ['src/**/*.c'], include: ['include']",
+        (_, false) => "src: assize.source('.'), files: ['*.c']",
+        (_, true) => "src: assize.source('.'), files: ['*.c'], include: ['include']",
+    };
+    let has_main = mentions(directory, &[place], &["c"], &["main(", "main ("]);
+    Some(Template {
+        kind: if has_main { Kind::C } else { Kind::CWithoutMain },
+        file: format!("{place}/*.c"),
+        text: BUILD.replace("SOURCES", sources).replace("NAME", name.as_str()),
+    })
+}
+
 /// Creates a project that imports `packages`. Never overwrites an existing file.
 pub fn create(directory: &Path, name: &Name, packages: Pin) -> Result<(), TemplateError> {
     if let Some(path) = existing(directory) {
         return Err(TemplateError::Exists(path));
     }
-    let text = if is_cargo(directory) {
-        match mentions(
-            directory,
-            &["src", "src/bin"],
-            &["rs"],
-            &["process::Command", "process::{Command", "Stdio"],
-        ) {
-            true => CARGO_BUILD.replace("rust.", "rust.withCommands."),
-            false => CARGO_BUILD.into(),
-        }
-    } else if has_build_system(directory) {
-        MAKE_BUILD.replace("FIELDS", &fields(directory)).replace("NAME", name.as_str())
-    } else {
-        let has_c = |subdirectory: &str| !sources(&directory.join(subdirectory), &["c"]).is_empty();
-        if !has_c("src") && !has_c(".") {
-            fs::create_dir_all(directory.join("src"))?;
-            File::create_new(directory.join("src/main.c"))?.write_all(MAIN.as_bytes())?;
-        }
-        let sources = match (has_c("src"), directory.join("include").is_dir()) {
-            (true, false) => "src: assize.source('src'), files: ['**/*.c']",
-            (true, true) => "src: assize.source('.'), files: ['src/**/*.c'], include: ['include']",
-            (false, false) => "src: assize.source('.'), files: ['*.c']",
-            (false, true) => "src: assize.source('.'), files: ['*.c'], include: ['include']",
-        };
-        BUILD.replace("SOURCES", sources).replace("NAME", name.as_str())
-    };
-    Ok(write(directory, &text, packages)?)
+    if for_sources(directory, name).is_none() {
+        fs::create_dir_all(directory.join("src"))?;
+        File::create_new(directory.join("src/main.c"))?.write_all(MAIN.as_bytes())?;
+    }
+    let template = for_sources(directory, name).ok_or(io::Error::from(io::ErrorKind::NotFound))?;
+    Ok(write(directory, &with_imports(&template.text), packages)?)
 }
 
-/// Writes the lock file, and a build file that has `text` after its imports.
+/// Returns the build file that has `text` after the usual imports.
+pub(crate) fn with_imports(text: &str) -> String {
+    format!("{IMPORTS}{text}")
+}
+
+/// Writes the lock file and the build file.
 pub(crate) fn write(directory: &Path, text: &str, packages: Pin) -> io::Result<()> {
     let pins = [(Name::new("packages").expect("the name is valid"), packages)];
     sets::write(directory, pins.into()).map_err(io::Error::other)?;
-    write!(File::create_new(directory.join(BUILD_FILE))?, "{IMPORTS}{text}")
+    File::create_new(directory.join(BUILD_FILE))?.write_all(text.as_bytes())
 }

@@ -11,6 +11,10 @@ use crate::{
     output::{self, Line},
 };
 
+pub mod bases {
+    pub use crate::bases::*;
+}
+
 pub mod findings {
     pub use crate::findings::*;
 }
@@ -25,6 +29,10 @@ pub mod notices {
 
 pub mod packages {
     pub use crate::packages::*;
+}
+
+pub mod setups {
+    pub use crate::setups::*;
 }
 
 pub mod standings {

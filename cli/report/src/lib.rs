@@ -7,6 +7,7 @@
 //! ```
 #![forbid(unsafe_code)]
 
+mod bases;
 pub mod comparison;
 pub mod compat;
 mod context;
@@ -32,6 +33,7 @@ pub mod provenance;
 pub mod rebuild;
 mod refusals;
 pub mod releases;
+mod setups;
 mod standings;
 pub mod statements;
 mod updates;

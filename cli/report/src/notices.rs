@@ -1,9 +1,11 @@
 //! The texts of a machine's notices.
 
+use std::time::Duration;
+
 use node::internal::{BuildReason, ExtraError, HiddenCommand, Notice, Omission};
 use protocol::{id::ActionId, name::Name};
 
-use crate::namesakes;
+use crate::{namesakes, output, setups};
 
 /// A line for the user. It may contain texts of other people, so it must be escaped.
 pub struct Message {
@@ -78,6 +80,14 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
             "Debian's security archive is left out, because `fetch.mirrors.debian` is set; \
              add a mirror of `https://deb.debian.org/debian-security/` to `fetch.mirrors.url`",
         ),
+        Notice::MissingCompiler { argument, needs } => note(format!(
+            "no release or group provides the compiler; `assize bootstrap {argument}` {needs}"
+        )),
+        Notice::MissingTools { names, cpu_seconds } => note(format!(
+            "no release provides {}; building takes about {} of CPU time, once for all projects",
+            output::list(names.iter().map(|name| format!("`{name}`"))),
+            output::duration(Duration::from_secs(*cpu_seconds)),
+        )),
         Notice::UnconfirmedFetch { action, name, cause } => Message {
             weight: Weight::Doubt(**action),
             text: format!(
@@ -149,8 +159,17 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
             "the package set `{name}` is not part of this Assize, \
              so it belongs to the source that you must review"
         )),
+        Notice::DerivedBuildFile(setup) => {
+            let mut lines = vec![note("the source has no build file, so this one is derived:")];
+            lines.extend(setup.text.lines().map(|line| note(format!("  {line}"))));
+            lines.extend(setup.remarks.iter().map(|remark| note(setups::line(remark))));
+            return lines;
+        }
+        Notice::NotUnpacked(cause) => warning(format!(
+            "the file is compared as it is, because it cannot be unpacked: {cause}"
+        )),
         Notice::SourceContainsText => {
-            warning("the source contains this text itself, so the build may only have copied it")
+            warning("the source contains this text itself, and the build needs that copy")
         }
         Notice::SourceContainsFile => note(
             "the source contains the file itself, so it is built without that copy; \

@@ -6,9 +6,12 @@ use protocol::name::Name;
 use crate::verdict::{self, VERDICTS_SHOWN_MAX};
 
 pub fn reproduced_by(judged: &Judged) -> String {
+    format!("reproduced from source by {}", reproducers(judged))
+}
+
+pub(crate) fn reproducers(judged: &Judged) -> String {
     let names: Vec<_> = judged.reproducers.keys().map(Name::as_str).collect();
-    let names = if names.is_empty() { "nobody in your roster".into() } else { names.join(", ") };
-    format!("reproduced from source by {names}")
+    if names.is_empty() { "nobody in your roster".into() } else { names.join(", ") }
 }
 
 /// Describes the verdicts that prevent acceptance, and those with an alarm.

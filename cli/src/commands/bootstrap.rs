@@ -14,11 +14,14 @@ use report::{
 /// Runs Assize's own recipe outside the sandbox, on x86-64 Linux. The recipe for Rust needs rustup,
 /// and adds components to it. It fails unless the files have their pinned hashes. If it is
 /// interrupted, run the command again to continue.
+///
+/// `prepared` rebuilds the tools for modules that a release provides, such as wasm-bindgen, and
+/// compares them with their pinned hashes.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize bootstrap rust --dry-run"))]
 pub(crate) struct Bootstrap {
-    /// Language, or the hash of a missing file, which may be from an earlier release
-    #[arg(value_name = "rust|go|nar:…")]
+    /// Recipe, or the hash of a missing file, which may be from an earlier release
+    #[arg(value_name = "rust|go|prepared|nar:…")]
     compiler: String,
 
     /// Only print the path of the recipe
@@ -31,7 +34,7 @@ impl Bootstrap {
         let recipe =
             compiler_recipes::find(&context.machine, &self.compiler)?.ok_or_else(|| {
                 CliError::new(Code::NotFound, format!("no recipe makes `{}`", self.compiler))
-                    .hint("name `rust` or `go`; a compiler of a newer release needs that release")
+                    .hint("name `rust`, `go` or `prepared`; a compiler of a newer release needs that release")
             })?;
         context.tell(&format!("the recipe {}", recipe.needs));
         if !self.dry_run {
@@ -46,7 +49,7 @@ impl Bootstrap {
         } else if self.dry_run {
             output::say(&script)?;
         } else {
-            context.tell("the compiler is in the store");
+            context.tell("the files have their pinned hashes, and are in the store");
         }
         Ok(ExitCode::SUCCESS)
     }

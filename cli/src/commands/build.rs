@@ -171,6 +171,9 @@ impl Build {
                 ))?;
             }
         }
+        if missing.is_some() {
+            node::internal::prepared_tools::announce(&context.call(), store, evaluation)?;
+        }
         if context.json {
             output::json("plan", &data)?;
         } else if let Some(attribute) = missing {

@@ -2,22 +2,30 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use node::{internal::cargo_init, sets::Origin, shell::quote, template};
-use protocol::name::Name;
+use node::{
+    internal::setup::{self, Enclosing, Product, Setup},
+    sets::Origin,
+    shell::quote,
+    template,
+};
+use protocol::{name::Name, plain::escape_line};
 use report::{
     Context,
     exit::{CliError, Code},
+    internal::setups,
     output,
 };
+use serde_json::json;
 
-/// Create a project for Cargo, make, Autoconf, CMake or Meson, or with a small C program
+/// Create a project for Cargo, esbuild, make, CMake or Meson, or with a small C program
 ///
 /// The project pins the built-in packages in `assize.lock`, so its compiler changes only when you
-/// run `assize update`. Without the files of such a build system, the program consists of all C
-/// files in `src`, or else in the directory.
+/// run `assize update`. Without the files of such a build system, or of Autoconf, the program
+/// consists of all C files in `src`, or else in the directory.
 ///
-/// A crate with a `cdylib` becomes a WebAssembly module, and with wasm-bindgen an npm package. If
-/// it has no `Cargo.lock`, Cargo writes one.
+/// A crate with a `cdylib` becomes the module, component or npm package that its host loads. To find
+/// that host, the command downloads the crate's dependencies. If there is no `Cargo.lock`, Cargo
+/// writes one. Each choice is printed with its reason.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize init greet"))]
 pub(crate) struct Init {
@@ -29,38 +37,61 @@ pub(crate) struct Init {
 impl Init {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let absolute = std::path::absolute(&self.directory)?;
-        let name = absolute.file_name().unwrap_or_default().to_string_lossy();
-        // An attribute name that contains a dot would have to be quoted.
-        let name = name
-            .replace(|character: char| !character.is_ascii_alphanumeric() && character != '_', "-");
-        let name =
-            Name::new(name.trim_matches('-')).or(Name::new("main")).expect("`main` is a name");
+        let name = setup::project_name(&absolute);
         let call = context.call();
         let packages = call.pin_newest(&name, &Origin::Builtin)?;
-        if let Some(outer) = cargo_init::outer_workspace(&absolute) {
-            let outer = quote(&outer.to_string_lossy());
-            return Err(CliError::new(Code::Failed, "the package is part of a larger workspace")
-                .hint(format!("run `assize init {outer}`, and build there")));
+        if let Some(enclosing) = setup::enclosing(&absolute) {
+            return Err(elsewhere(&enclosing));
         }
-        let has_modules = cargo_init::create_for_modules(&call, &absolute, packages.clone())?;
-        if !has_modules {
-            template::create(&self.directory, &name, packages).map_err(|error| {
+        let derived = match setup::existing(&absolute) {
+            None => setup::derive(&call, &absolute, &name)?,
+            Some(_) => None,
+        };
+        match &derived {
+            Some(derived) => setup::write(&self.directory, derived, packages)?,
+            None => template::create(&self.directory, &name, packages).map_err(|error| {
                 CliError::from_error(Code::Failed, &error)
                     .hint("choose a new directory with `assize init DIR`")
-            })?;
+            })?,
         }
+        let remarks = derived.as_ref().map_or(&[][..], |derived| &derived.remarks);
         if context.json {
             let directory = absolute.to_string_lossy();
-            output::json("init", &serde_json::json!({ "directory": directory, "name": name }))?;
+            let data = json!({ "directory": directory, "name": name, "remarks": remarks });
+            output::json("init", &data)?;
         } else {
-            let directory = output::plain(&quote(&self.directory.to_string_lossy()));
-            let command = match template::is_cargo(&self.directory) {
-                true if has_modules => format!("assize build -f {directory} -o pkg"),
-                true => format!("assize build -f {directory}"),
-                false => format!("assize run -f {directory} {name}"),
-            };
+            remarks.iter().for_each(|remark| context.tell(&setups::line(remark)));
+            let command = self.first_command(&name, derived.as_ref());
             context.tell(&format!("created a project; try it with `{command}`"));
         }
         Ok(ExitCode::SUCCESS)
     }
+
+    fn first_command(&self, name: &Name, derived: Option<&Setup>) -> String {
+        let directory = output::plain(&quote(&self.directory.to_string_lossy()));
+        let attribute = derived.and_then(|derived| derived.attribute.as_ref());
+        let attribute = attribute.map(|name| format!(" {}", output::plain(&quote(name))));
+        let build = format!("assize build -f {directory}{}", attribute.unwrap_or_default());
+        match derived.map_or(Product::Program, |derived| derived.product) {
+            Product::Program => format!("assize run -f {directory} {name}"),
+            Product::Modules => format!("{build} -o pkg"),
+            Product::CargoPrograms | Product::Bundle => build,
+        }
+    }
+}
+
+fn elsewhere(enclosing: &Enclosing) -> CliError {
+    let (message, directory, more) = match enclosing {
+        Enclosing::Workspace(directory) => {
+            ("the package is part of a larger workspace".into(), directory, "")
+        }
+        Enclosing::Files { top, path } => (
+            format!("the dependency or symlink `{}` leads out of the package", escape_line(path)),
+            top,
+            "; if that chooses another package, name this one's directory in the field `directory`",
+        ),
+    };
+    let directory = output::plain(&quote(&directory.to_string_lossy()));
+    CliError::new(Code::Failed, message)
+        .hint(format!("run `assize init {directory}`, and build there{more}"))
 }

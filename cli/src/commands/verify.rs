@@ -6,7 +6,10 @@ use std::{collections::BTreeSet, io::Read as _, path::Path, process::ExitCode};
 
 use node::{
     eval::Mode,
-    internal::{self, OpenedRelease, PackageName},
+    internal::{
+        self, OpenedRelease, PackageName,
+        verifying::{self, Basis},
+    },
     machine::{Call, Error, Found},
     release::{Judged, ReleaseFile},
 };
@@ -14,6 +17,7 @@ use protocol::evidence::Evidence;
 use report::{
     Context,
     exit::{CliError, Code},
+    internal::bases,
     output::{self, Style, hint},
     policy::read_policy,
     releases,
@@ -26,9 +30,11 @@ const RELEASE_START: [u8; 19] = *b"\x0d\0\0\0\0\0\0\0nix-archive";
 
 /// Check a file against its source, or a release against its votes
 ///
-/// For a file such as a WebAssembly module, gets the outputs of its source from votes, or else
-/// builds them. Nothing in the source runs outside the sandbox. Exits with 0 if the bytes are equal.
-/// Otherwise, shows the differences, and exits with 102.
+/// For a module, a bundle, an npm tarball, a directory or a SHA-256, gets the outputs of its source
+/// from votes, or else builds them. A source without a build file gets that of `assize init`.
+/// Nothing in the source runs outside the sandbox. Lists each input that is neither source text,
+/// toolchain nor locked dependency. Exits with 0 if the bytes are equal. Otherwise, shows the
+/// differences, and exits with 102.
 ///
 /// For a release, evaluates its sources, and applies your policy to every step of the build. Builds
 /// nothing. A release file is checked without network access. Exits with 0 if the release is
@@ -36,7 +42,7 @@ const RELEASE_START: [u8; 19] = *b"\x0d\0\0\0\0\0\0\0nix-archive";
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize verify lua.assize", "assize verify self/lua"))]
 pub(crate) struct Verify {
-    /// Built file, release file, or the name of a release
+    /// Built file or directory, its archive or SHA-256, a release file, or the name of a release
     #[arg(value_name = "FILE|PUBLISHER/NAME")]
     release: String,
 
@@ -68,6 +74,7 @@ impl Verify {
         };
         let is_path = self.release.ends_with(".wasm")
             || path.is_dir()
+            || verifying::parse_digest(&self.release).is_some()
             || !path.exists() && path.parent().is_some_and(Path::is_dir);
         self.file != Default::default()
             || (if path.is_file() { !is_archive() } else { is_path }) && !is_release
@@ -91,7 +98,8 @@ impl Verify {
         };
         let evaluation = call.evaluate_release(&found, Mode::Build)?;
         let judged = call.judge_release(&found, &call.machine.store()?, &evaluation, policy)?;
-        print_verification(context, &found, &judged)?;
+        let basis = verifying::release_basis(&call, &found, &evaluation, &judged)?;
+        print_verification(context, &found, &judged, &basis)?;
         if judged.resolution.is_complete() {
             return Ok(ExitCode::SUCCESS);
         }
@@ -109,7 +117,12 @@ impl Verify {
     }
 }
 
-fn print_verification(context: &Context, found: &Found, judged: &Judged) -> Result<(), CliError> {
+fn print_verification(
+    context: &Context,
+    found: &Found,
+    judged: &Judged,
+    basis: &Basis,
+) -> Result<(), CliError> {
     let statement = found.published.signed.statement();
     let accepted = judged.resolution.is_complete();
     let sums = found.file.as_ref().map(ReleaseFile::sums);
@@ -120,6 +133,7 @@ fn print_verification(context: &Context, found: &Found, judged: &Judged) -> Resu
             "publisher": found.publisher, "key": statement.attester, "time": statement.time,
             "release": found.release(), "accepted": accepted, "sha256sums": sums, "keys": keys,
             "reproducedBy": judged.reproducers.keys().collect::<Vec<_>>(),
+            "inputs": basis.inputs, "uncompiled": basis.uncompiled, "fromSource": basis.is_from_source,
         });
         return Ok(output::json("release", &data)?);
     }
@@ -130,7 +144,8 @@ fn print_verification(context: &Context, found: &Found, judged: &Judged) -> Resu
         format!("output  {}", found.package()?.output.nar),
     ];
     lines.extend(sums.iter().flat_map(|sums| sums.lines()).map(|line| format!("sha256  {line}")));
-    lines.push(releases::reproduced_by(judged));
+    lines.extend(bases::lines(basis));
+    lines.push(bases::reproduced_by(judged, basis));
     lines.extend(releases::objections(judged));
     lines.push(if accepted {
         Style::Good.paint("✔ accepted")

@@ -42,6 +42,12 @@ impl Config {
         triples.to_vec().iter().find_map(|triple| Platform::from_triple(triple))
     }
 
+    /// Returns the first of our platforms that has a table `[target.TRIPLE]`.
+    pub(crate) fn mentioned_target(&self) -> Option<Platform> {
+        let mut tables = self.layers.iter().rev().flat_map(|layer| layer.file.conditional.iter());
+        tables.find_map(|(condition, _)| Platform::from_triple(condition))
+    }
+
     /// Returns a platform with the flags `first`, and with its `rustflags`.
     pub(crate) fn destination(&self, platform: Platform, first: &[String]) -> Destination {
         let with_flags = |configured: &[String]| {

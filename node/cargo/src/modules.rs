@@ -3,13 +3,14 @@
 use std::{collections::BTreeMap, path::Path};
 
 use serde::Serialize;
+use serde_json::Value;
 
 use crate::{
     Outline, Platform, Result,
     config::Config,
     manifest::{Dependency, Manifest, Phase},
     outline,
-    paths::{TOOLCHAIN_FILES, in_ancestors},
+    paths::{MANIFEST_FILE, TOOLCHAIN_FILES, ancestors, in_ancestors, join},
     project::Request,
     schema::manifest::ManifestFile,
     workspace::{Workspace, excludes},
@@ -19,6 +20,7 @@ use crate::{
 #[serde(rename_all = "camelCase")]
 pub struct Module {
     pub name: String,
+    pub directory: String,
     /// The directory of its workspace.
     pub workspace: String,
     pub target: Platform,
@@ -26,8 +28,8 @@ pub struct Module {
     pub is_library: bool,
     /// `true` if the request or Cargo's configuration names the target.
     pub is_configured: bool,
-    /// The first target in the file for rustup.
-    pub installed_target: Option<Platform>,
+    /// The first target in the file for rustup, or else with a table in Cargo's configuration.
+    pub mentioned_target: Option<Platform>,
     /// The normal dependencies. An optional one has a feature that enables it.
     pub dependencies: BTreeMap<String, Option<String>>,
 }
@@ -38,7 +40,8 @@ impl Module {
         manifest: &Manifest,
         target: Option<Platform>,
     ) -> Result<Self> {
-        let configured = target.or(Config::read(workspace.outline, &manifest.directory)?.target());
+        let config = Config::read(workspace.outline, &manifest.directory)?;
+        let configured = target.or(config.target());
         let installed_target =
             in_ancestors(&manifest.directory, &TOOLCHAIN_FILES).find_map(|path| {
                 let triples = workspace.outline.toolchain(&path).targets;
@@ -52,11 +55,12 @@ impl Module {
             .collect();
         Ok(Self {
             name: manifest.name().into(),
+            directory: manifest.directory.clone(),
             workspace: workspace.directory.clone(),
             target: configured.unwrap_or(Platform::Unknown),
             is_library: manifest.has_cdylib(),
             is_configured: configured.is_some(),
-            installed_target,
+            mentioned_target: installed_target.or(config.mentioned_target()),
             dependencies,
         })
     }
@@ -111,23 +115,58 @@ pub fn selected(outline: &Outline, request: &Request) -> Result<Vec<Module>> {
     Ok(programs)
 }
 
-/// Returns each member with a `cdylib`. Without one, returns the packages outside the workspace that
-/// have a `cdylib` and wrap a member.
+/// Returns the members that have a `cdylib` or a program. If none has a `cdylib`, adds the packages
+/// outside the workspace that have one and wrap a member. Without a manifest at the top of the
+/// source, returns all packages with a `cdylib`.
 pub fn candidates(outline: &Outline) -> Result<Vec<Module>> {
-    let workspace = Workspace::read(outline, "")?;
-    let members = workspace.members()?;
-    if members.iter().any(Manifest::has_cdylib) {
-        return libraries(members)
-            .iter()
-            .map(|member| Module::new(&workspace, member, None))
-            .collect();
+    let all = outline.packages().flat_map(|directory| Manifest::read(outline, directory));
+    let mut outside = libraries(all);
+    let mut found = Vec::new();
+    if outline.has(MANIFEST_FILE) {
+        let workspace = Workspace::read(outline, "")?;
+        let members = workspace.members()?;
+        let has_library = members.iter().any(Manifest::has_cdylib);
+        let is_member = |path: &String| members.iter().any(|member| member.directory == *path);
+        outside.retain(|package| !has_library && package.dependency_paths().any(is_member));
+        for member in members.iter().filter(|member| member.has_cdylib() || member.has_program()) {
+            found.push(Module::new(&workspace, member, None)?);
+        }
     }
-    let is_member = |path: &String| members.iter().any(|member| member.directory == *path);
-    libraries(workspace.all_packages())
-        .iter()
-        .filter(|package| package.dependency_paths().any(is_member))
-        .map(|wrapper| Module::new(&Workspace::read(outline, &wrapper.directory)?, wrapper, None))
-        .collect()
+    for package in outside {
+        found.push(Module::new(&workspace_of(outline, &package)?, &package, None)?);
+    }
+    Ok(found)
+}
+
+/// Returns the nearest workspace that has a package as a member, or else the package's own.
+fn workspace_of<'o>(outline: &'o Outline, package: &Manifest) -> Result<Workspace<'o>> {
+    let has_package = |workspace: &Workspace<'_>| {
+        let members = workspace.members().unwrap_or_default();
+        workspace.table().is_some()
+            && members.iter().any(|member| member.directory == package.directory)
+    };
+    let mut above = ancestors(&package.directory).flat_map(|place| Workspace::read(outline, place));
+    above.find(has_package).map_or_else(|| Workspace::read(outline, &package.directory), Ok)
+}
+
+/// Returns the path dependencies in a manifest that lead out of its directory.
+pub fn paths_outside(manifest: &str) -> Vec<String> {
+    fn collect(value: &Value, is_in_dependencies: bool, paths: &mut Vec<String>) {
+        for (key, inner) in value.as_object().into_iter().flatten() {
+            match inner.as_str().map(|path| join("", path)) {
+                Some(path) if is_in_dependencies && key == "path" && path.starts_with("..") => {
+                    paths.push(path);
+                }
+                _ => {
+                    let has_dependencies = key.ends_with("dependencies") || key == "patch";
+                    collect(inner, is_in_dependencies || has_dependencies, paths);
+                }
+            }
+        }
+    }
+    let mut paths = Vec::new();
+    collect(&outline::parse_toml(manifest).unwrap_or_default(), false, &mut paths);
+    paths
 }
 
 /// Returns `true` if Cargo would build a program in the root of the source.

@@ -7,6 +7,7 @@ pub(crate) mod ignored_files;
 mod moved_fetches;
 pub(crate) mod outputs;
 mod peer_builds;
+pub(crate) mod prepared_tools;
 pub(crate) mod remote_builders;
 pub(crate) mod reproducing;
 pub(crate) mod supply;

@@ -8,7 +8,7 @@ use protocol::{id::ActionId, key::AttesterKey, name::Name};
 use trust::verdict::Verdict;
 
 use super::Error;
-use crate::{namesake::Namesake, realise::RealiseError, set_updates::SetUpdate};
+use crate::{namesake::Namesake, realise::RealiseError, set_updates::SetUpdate, setup::Setup};
 
 /// Something that the user should know, and that does not make an operation fail. All texts may
 /// come from other people.
@@ -54,6 +54,16 @@ pub enum Notice<'n> {
         action: &'n ActionId,
         name: &'n Name,
         cause: &'n FetchError,
+    },
+    /// A build needs a compiler that only `assize bootstrap ARGUMENT` can make.
+    MissingCompiler {
+        argument: &'n str,
+        needs: &'n str,
+    },
+    /// A build needs these tools, which are not in the store.
+    MissingTools {
+        names: Vec<&'n str>,
+        cpu_seconds: u64,
     },
     /// A package was executed, although this machine has built one of that name before.
     BuiltAgain(&'n Namesake),
@@ -120,6 +130,10 @@ pub enum Notice<'n> {
     UnknownBuiltinSet(&'n Name),
     /// A foreign source pins a set that is not part of Assize.
     ForeignSet(&'n Name),
+    /// The source has no build file, so this one is used.
+    DerivedBuildFile(&'n Setup),
+    /// The subject looks like an archive, but is compared only as a file.
+    NotUnpacked(&'n io::Error),
     SourceContainsText,
     SourceContainsFile,
 

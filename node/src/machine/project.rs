@@ -1,10 +1,10 @@
 //! Finds projects and their package sets, and evaluates them.
 
-pub(crate) mod cargo_init;
 mod cargo_settings;
 pub(crate) mod evaluation;
 mod git_commits;
 pub(crate) mod locating;
 mod package_sets;
 pub(crate) mod read_outputs;
+pub(crate) mod setup;
 pub(crate) mod updating;

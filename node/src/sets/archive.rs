@@ -28,6 +28,9 @@ pub async fn unpack(builder: &Builder, unpack: &Path, archive: &Path) -> io::Res
     Ok(unpack_with(builder, unpack, archive, &FOLDER_SETTINGS).await?.0)
 }
 
+/// The tool that unpacks archives, in the built-in packages.
+pub(crate) const UNPACK: &str = "stage0/seeds/unpack.wasm";
+
 /// The files that the Finder and the Explorer leave in directories.
 pub(crate) const FOLDER_SETTINGS: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
 

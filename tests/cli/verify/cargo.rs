@@ -4,7 +4,8 @@ use tests::{Sandbox, repository};
 
 use super::{ASSIZE, COMMIT};
 
-const MODULE: &str = "[package]\nname = 'app'\nedition = '2021'\n[lib]\ncrate-type = ['cdylib']\n";
+pub(super) const MODULE: &str =
+    "[package]\nname = 'app'\nedition = '2021'\n[lib]\ncrate-type = ['cdylib']\n";
 
 fn module(more: &str) -> Sandbox {
     let mut sandbox = Sandbox::new(ASSIZE);
@@ -18,7 +19,7 @@ fn module(more: &str) -> Sandbox {
 fn init_recognizes_the_kind_of_module() {
     for (dependency, expected) in [
         ("other", "target: 'wasm32-unknown-unknown'"),
-        ("cosmwasm-std", "instructions: 'cosmwasm'"),
+        ("cosmwasm-std", "rust.cosmwasm("),
         ("soroban-sdk", "rust.soroban("),
         ("wasm-bindgen", "rust.wasmPack("),
         ("wit-bindgen", "target: 'wasm32-wasip2'"),

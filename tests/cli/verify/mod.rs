@@ -2,6 +2,8 @@
 
 mod cargo;
 mod dissent;
+mod hosts;
+mod subjects;
 
 use tests::{Sandbox, machine::Machine};
 
@@ -153,7 +155,7 @@ fn native_program_is_refused_with_the_reason() {
 #[test]
 fn recipe_is_offered_on_a_terminal_and_named_elsewhere() {
     let sandbox = Sandbox::new(ASSIZE);
-    sandbox.fails(&["build", "--builtin", "rust.rustc"], 1, &["assize bootstrap nar:"]);
+    sandbox.fails(&["build", "--builtin", "rust.rustc"], 1, &["assize bootstrap rust", "an hour"]);
     let asked = sandbox.shell("echo n | script -qec 'assize build --builtin rust.rustc' /dev/null");
     assert!(asked.code == 1 && asked.out.contains("Assize can make it now"), "{asked:?}");
     // The compiler of release `cb79dd13` has a recipe of its own.

@@ -265,6 +265,55 @@ class Copies(Project):
         self.fails('Could not resolve "dist/index.js"')
 
 
+class Strangers(Project):
+    """These projects have no build file."""
+
+    def verify(self, *arguments):
+        return subprocess.run([ASSIZE, "verify", *arguments], cwd=self.project, env=self.env,
+                              capture_output=True, text=True)
+
+    def test_committed_bundle_is_verified_as_the_manual_says(self):
+        self.create({"build": ESBUILD})
+        self.write({name: content.decode() for name, content in self.native("build").items()})
+        run("sh", "-c", "git init -q && git add . && git -c user.name=a -c user.email=a@example.org commit -qm a",
+            cwd=self.project)
+        for arguments in [["dist", "."], ["dist/index.js", ".#HEAD"]]:
+            done = self.verify(*arguments)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.assertIn("reproduced from source", done.stdout)
+            self.assertIn("packages.js.bundle(", done.stderr)
+        self.assertFalse((self.project / "build.jsonnet").exists())
+        for path in ["dist/added.js", "dist/index.js"]:
+            self.write({path: "evil()"})
+            done = self.verify("dist", ".")
+            self.assertEqual(done.returncode, 102, done.stderr)
+            self.assertIn(Path(path).name, done.stdout)
+
+    def test_other_bundler_is_refused_by_verify_and_init(self):
+        self.create({"package": "ncc build src/main.ts"}, {"dist/index.js": "built()"})
+        done = self.verify("dist", ".")
+        self.assertEqual(done.returncode, 3)
+        self.assertIn("ncc", done.stderr)
+        self.assertIn("ncc", run(ASSIZE, "init", cwd=self.project, env=self.env, code=3))
+        self.assertFalse((self.project / "build.jsonnet").exists())
+
+    def test_npm_starts_only_for_the_first_packages(self):
+        lock = json.loads((installed((WASI, "chalk@4.1.2")) / "package-lock.json").read_text())["packages"]
+        fetches = {
+            path: {"npm": f"{path.split('node_modules/')[-1]}@{row['version']}", "hash": row["integrity"]}
+            for path, row in lock.items() if path and not row.get("optional")
+        }
+        self.assertGreater(len(fetches), 6)
+        self.write({
+            "build.jsonnet": f"std.mapWithKey(function(_, row) (import 'assize.libsonnet').fetch(row), {fetches})",
+            "npm": f'#!/bin/sh\necho "$1" >>"{self.top}/starts"\nexec "{shutil.which("npm")}" "$@"',
+        })
+        (self.project / "npm").chmod(0o755)
+        empty = {"ASSIZE_HOME": self.top / "home", "PATH": f"{self.project}:{os.environ['PATH']}"}
+        run(ASSIZE, "build", cwd=self.project, env=self.env | empty)
+        self.assertEqual(sorted((self.top / "starts").read_text().split()), ["config", "pack", "pack", "pack"])
+
+
 class Refusals(Project):
     def test_scripts_that_cannot_run_name_the_cause(self):
         for script, cause in {

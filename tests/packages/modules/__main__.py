@@ -6,6 +6,7 @@ usage: python3 -B tests/packages/modules [CLASS]...
 """
 
 import functools
+import gzip
 import hashlib
 import http.server
 import json
@@ -176,6 +177,66 @@ class Cargo(Project):
             self.assertEqual(self.shell("assize run mixed"), "40 true")
         self.build("rust.modules", f"target: '{UNKNOWN}'")
         self.assertEqual(self.call("mixed", "typeof it.main"), "function\n")
+
+    def test_program_exports_what_cargo_exports(self):
+        self.write("src/main.rs", "#[no_mangle] pub fn render() -> i32 { 7 } fn main() { inner::scaled(4); }")
+        self.shell("echo '#[export_name = \"the version\"] pub fn version() {}' >>inner/src/lib.rs; rm src/lib.rs")
+        self.shell("sed -i 's/\\[lib]/[profile.release]/; s/crate-type.*/lto = false/' Cargo.toml")
+
+        def exports(module):
+            return {item[1] for item in interface(module) if item[0] == "export"}
+
+        for lto in ["false", "true"]:
+            self.shell(f"sed -i 's/lto = .*/lto = {lto}/' Cargo.toml; cargo build --release --target wasm32-wasip1")
+            theirs = exports((KEPT / "modules/wasm32-wasip1/release/mixed.wasm").read_bytes())
+            self.build("rust.workspace", "")
+            self.assertEqual(exports(self.read("pkg/bin/mixed.wasm")), theirs - {"__main_void"})
+            self.assertLessEqual({"render", "the version"}, theirs)
+
+    def test_old_cc_gets_its_cure(self):
+        self.write("inner/build.rs", "fn main() { std::thread::spawn(|| ()).join().unwrap() }")
+        self.assertIn("cargo update cc", self.build("rust.modules", "", code=100))
+
+
+class Release(Project):
+    """Each test has an empty store, which gets the pinned files from a local server."""
+
+    def serve(self, *tables):
+        files = self.top / "release"
+        files.mkdir()
+        for directory, wanted in tables:
+            for name, row in json.loads((directory / "files.json").read_text()).items():
+                if re.search(wanted, name):
+                    packed = gzip.compress((directory / name).read_bytes(), 1)
+                    (files / f"{name}.{row['archive'][4:].split('+')[0]}.gz").write_bytes(packed)
+        self.shell(f"cd '{files}' && sha256sum -- *.gz >SHA256SUMS")
+
+        class Quiet(http.server.SimpleHTTPRequestHandler):
+            def log_message(self, *_):
+                pass
+
+        handler = functools.partial(Quiet, directory=files)
+        server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        address = f"http://127.0.0.1:{server.server_port}"
+        self.env |= {"ASSIZE_HOME": self.top / "home", "ASSIZE_RELEASE_URL": address}
+
+    def test_first_package_builds_no_tool(self):
+        self.serve((KEPT, r"std-(unknown-)?\d|wasm$"), (KEPT / "prepared", "opt|131|unknown-generic"))
+        self.copy("app")
+        said = self.shell("assize init && assize build -o pkg 2>&1")
+        self.assertNotRegex(said, "built (wasm-opt-unity|wasm-bindgen-cli-support-[0-9.]+ |rust-bitcode)")
+        self.assertIn("reproduced from source by self", self.shell("assize verify pkg ."))
+
+    def test_missing_tool_is_built_after_its_cost_is_told(self):
+        self.serve((KEPT, r"std-(unknown-)?\d|wasm$"))
+        self.copy("mixed")
+        self.shell("printf '[profile.release]\\nlto = true' >>Cargo.toml; assize init")
+        cost = "no release provides `rust-std-.*generic-strip.a`; building takes about"
+        self.assertRegex(self.shell("ASSIZE_RELEASE_URL= assize build --dry-run 2>&1"), cost)
+        self.assertRegex(self.shell("assize build -o pkg 2>&1"), f"(?s){cost}.*built rust-bitcode")
+        self.assertEqual(self.call("mixed", "it['the answer'](4)"), "42\n")
 
 
 class C(Project):

@@ -54,6 +54,9 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
                 );
             }
             error.hint = Some(match build {
+                BuildError::Failed { tail, .. } if let Some(cure) = cure(tail) => {
+                    format!("{cure}; `assize log {}` shows the full log", failed.action)
+                }
                 BuildError::Failed { kept: Some(kept), .. } => {
                     format!(
                         "its files are in `{}`; run `assize log {}` for the full log",
@@ -78,6 +81,14 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
         _ => {}
     }
     error
+}
+
+/// Returns the remedy for a known symptom in the end of a log.
+fn cure(tail: &str) -> Option<&'static str> {
+    let needs_threads = ["failed to spawn thread", "os_pipe", "Failed to create pipe"];
+    needs_threads.iter().any(|symptom| tail.contains(symptom)).then_some(
+        "builds have no threads; if a build script uses the crate `cc`, run `cargo update cc`",
+    )
 }
 
 pub(super) fn not_deterministic(action: &protocol::id::ActionId) -> String {

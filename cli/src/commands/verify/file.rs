@@ -9,13 +9,14 @@ use difference::Difference;
 use node::{
     eval::BUILD_FILE,
     fetch::FetchError,
-    internal::verifying::{self, Check, Checked, Source, sha256},
+    internal::verifying::{self, Built, Check, Checked, Counterpart, Entry, Form, Source, Subject},
     machine::{Call, Error, ProjectError},
 };
 use protocol::plain::escape_line;
 use report::{
     Context,
     exit::{CliError, Code},
+    internal::bases,
     output::{self, Style},
     releases,
 };
@@ -53,23 +54,37 @@ impl FileArgs {
         call: &Call,
         path: &Path,
     ) -> Result<ExitCode, CliError> {
-        let content = crate::artefact::read(path)?;
+        let mut subject =
+            Subject::read(path).map_err(|error| CliError::unreadable(path, &error))?;
+        subject.unpack(call, path)?;
         let check = Check {
             path,
-            content: &content,
+            subject: &subject,
             source: self.source(path)?,
             inside: self.subdirectory.as_deref().unwrap_or(Path::new("")),
             attribute: self.attribute.as_deref(),
             reads_private_git: self.private_git,
         };
         let checked = verifying::check(call, &check).map_err(explain)?;
-        let difference = (checked.content != content).then(|| compare(&checked.content, &content));
-        print(context, &check, &checked, difference.transpose()?.as_ref())?;
-        if checked.content == content {
+        let counterpart = &checked.built.counterpart;
+        let difference = if counterpart.is_equal() { None } else { compare(counterpart)? };
+        print(context, &check, &checked, difference.as_ref())?;
+        if counterpart.is_equal() {
             return Ok(ExitCode::SUCCESS);
         }
-        Err(CliError::new(Code::HashMismatch, format!("`{}` differs from what its source gives", path.display()))
-            .hint("check the commit, and that the author has built the file with Assize; native compilers give other bytes"))
+        let message = match counterpart.found {
+            Form::Digest(_) => "the source gives no file with this SHA-256".into(),
+            _ => format!("`{}` differs from what its source gives", path.display()),
+        };
+        let hint = match &counterpart.expected {
+            Form::File(content) if !content.contains(&0) => {
+                "check the commit, and that the author has rebuilt the file for it"
+            }
+            _ => {
+                "check the commit; a module must have been built with Assize, because native compilers give other bytes"
+            }
+        };
+        Err(CliError::new(Code::HashMismatch, message).hint(hint))
     }
 
     fn source(&self, file: &Path) -> Result<Source, CliError> {
@@ -77,14 +92,17 @@ impl FileArgs {
             let file = std::path::absolute(file)?;
             // The current directory comes first, because a download can bring a build file along.
             let mut places = [Path::new(".")].into_iter().chain(file.ancestors());
-            let found =
-                places.find(|directory| directory.join(BUILD_FILE).exists()).ok_or_else(|| {
-                    CliError::new(
-                        Code::Failed,
-                        "the file is no release file, and its source is unknown",
-                    )
-                    .hint("add the source: a directory, or a Git address as URL#COMMIT")
-                })?;
+            let here = Path::new(".");
+            let has_manifest =
+                ["Cargo.toml", "package.json"].iter().any(|name| here.join(name).exists());
+            let found = places.find(|directory| directory.join(BUILD_FILE).exists());
+            let found = found.or(has_manifest.then_some(here)).ok_or_else(|| {
+                CliError::new(
+                    Code::Failed,
+                    "the file is no release file, and its source is unknown",
+                )
+                .hint("add the source: a directory, or a Git address as URL#COMMIT")
+            })?;
             return Ok(Source::Directory(found.into()));
         };
         match text.strip_prefix("git+").unwrap_or(text).rsplit_once('#') {
@@ -110,7 +128,7 @@ impl FileArgs {
 fn explain(error: Error) -> CliError {
     let hint = match &error {
         Error::Project(ProjectError::Unreadable { .. } | ProjectError::OutsideRoot { .. }) => {
-            "the source needs the author's `build.jsonnet`; if that is not at its top, add `--subdirectory DIR`"
+            "the source needs a `build.jsonnet`, or a project that `assize init` knows; if that is not at its top, add `--subdirectory DIR`"
         }
         Error::Fetch(cause)
             if let FetchError::NotUrl { .. } | FetchError::Status { status: 401..=404, .. } =
@@ -123,8 +141,26 @@ fn explain(error: Error) -> CliError {
     CliError::from(error).hint(hint)
 }
 
-fn compare(expected: &[u8], found: &[u8]) -> Result<Difference, CliError> {
-    let sides = match [expected, found].map(difference::internal::component::sections) {
+/// Returns `None` if only the hash of the subject is known.
+fn compare(
+    Counterpart { expected, found, .. }: &Counterpart,
+) -> Result<Option<Difference>, CliError> {
+    let sides = match [expected, found] {
+        [Form::File(left), Form::File(right)] => files_or_sections([left, right]),
+        [Form::Files(left), Form::Files(right)] => [tree(left)?, tree(right)?],
+        _ => return Ok(None),
+    };
+    let [left, right] = sides.map(|side| {
+        let mut archive = Vec::new();
+        side.write(&[], &mut archive).map(|_| archive)
+    });
+    let difference = difference::compare(&left?, &right?);
+    difference.map(Some).map_err(|error| CliError::from_error(Code::Failed, &error))
+}
+
+/// Splits two components into their sections, so that the modules inside are compared as such.
+fn files_or_sections(files: [&[u8]; 2]) -> [Assembly<'_>; 2] {
+    match files.map(difference::internal::component::sections) {
         [Some(left), Some(right)] if left != right => [left, right].map(|sections| {
             Assembly::Directory(
                 sections
@@ -133,13 +169,22 @@ fn compare(expected: &[u8], found: &[u8]) -> Result<Difference, CliError> {
                     .collect(),
             )
         }),
-        _ => [expected, found].map(Assembly::file),
-    };
-    let [left, right] = sides.map(|side| {
-        let mut archive = Vec::new();
-        side.write(&[], &mut archive).map(|_| archive)
-    });
-    difference::compare(&left?, &right?).map_err(|error| CliError::from_error(Code::Failed, &error))
+        _ => files.map(Assembly::file),
+    }
+}
+
+fn tree(files: &verifying::Files) -> std::io::Result<Assembly<'_>> {
+    let mut tree = Assembly::default();
+    for (path, entry) in files {
+        tree.add(
+            path,
+            match entry {
+                Entry::File(content) => Assembly::file(content),
+                Entry::Symlink(target) => Assembly::Symlink(target),
+            },
+        )?;
+    }
+    Ok(tree)
 }
 
 fn print(
@@ -148,29 +193,56 @@ fn print(
     checked: &Checked,
     difference: Option<&Difference>,
 ) -> std::io::Result<()> {
-    let Checked { source, output, path, content, judged } = checked;
+    let Checked { source, derived, built: Built { counterpart, judged, basis } } = checked;
+    let Counterpart { output, path, expected, omitted, .. } = counterpart;
     let file = check.path.to_string_lossy();
+    let sum = check.subject.forms[0].sha256();
     releases::objections(judged).for_each(|line| context.tell(&line));
     if context.json {
         let data = json!({
-            "file": file, "sha256": sha256(check.content), "source": source, "output": output,
-            "path": path, "expectedSha256": sha256(content), "equal": difference.is_none(),
+            "file": file, "sha256": sum, "source": source, "output": output,
+            "path": path, "expectedSha256": expected.sha256(), "equal": counterpart.is_equal(),
             "difference": difference, "reproducedBy": Vec::from_iter(judged.reproducers.keys()),
+            "inputs": basis.inputs, "uncompiled": basis.uncompiled, "fromSource": basis.is_from_source,
+            "omitted": omitted, "derivedBuildFile": derived,
         });
         return output::json("verification", &data);
     }
-    output::say(&format!("sha256  {}  {}", sha256(check.content), escape_line(&file)))?;
-    output::say(&format!("source  {}", escape_line(source)))?;
-    output::say(&format!("output  {}  {}", output.nar, escape_line(path)))?;
-    output::say(&match judged.reproducers.is_empty() {
+    let mut lines = Vec::from_iter(sum.map(|sum| format!("sha256  {sum}  {}", escape_line(&file))));
+    lines.push(format!("source  {}", escape_line(source)));
+    lines.push(format!("output  {}  {}", output.nar, escape_line(path)).trim_end().into());
+    if !omitted.is_empty() {
+        lines.push(format!("npm leaves out {}", escape_line(&omitted.join(", "))));
+    }
+    lines.extend(bases::lines(basis));
+    lines.push(match judged.reproducers.is_empty() {
         true => "each step was built here, or is accepted by your policy".into(),
-        false => releases::reproduced_by(judged),
-    })?;
-    let Some(difference) = difference else {
-        return output::say(&Style::Good.paint("✔ the source gives this file"));
+        false => bases::reproduced_by(judged, basis),
+    });
+    lines.extend(verdict(&checked.built, &escape_line(&file)));
+    lines.iter().try_for_each(|line| output::say(line))?;
+    difference.map(ToString::to_string).unwrap_or_default().lines().try_for_each(output::say)
+}
+
+fn verdict(Built { counterpart, basis, .. }: &Built, file: &str) -> Vec<String> {
+    let subject = match &counterpart.found {
+        Form::File(_) => "this file".into(),
+        Form::Files(files) if files.len() == 1 => "this file, and no other".into(),
+        Form::Files(files) => format!("these {} files", files.len()),
+        Form::Digest(_) => "this hash".into(),
     };
-    output::say(&Style::Error.paint("✘ that output differs from this file"))?;
-    output::say(&format!("--- from the source, with the SHA-256 {}", sha256(content)))?;
-    output::say(&format!("+++ {}", escape_line(&file)))?;
-    difference.to_string().lines().try_for_each(output::say)
+    if counterpart.is_equal() {
+        return vec![match basis.is_from_source {
+            true => Style::Good.paint(&format!("✔ the source gives {subject}")),
+            false => {
+                Style::Busy.paint(&format!("✔ the build gives {subject}; review the lines above"))
+            }
+        }];
+    }
+    let sum = counterpart.expected.sha256().map(|sum| format!(", with the SHA-256 {sum}"));
+    vec![
+        Style::Error.paint(&format!("✘ that output differs from {subject}")),
+        format!("--- as built{}", sum.unwrap_or_default()),
+        format!("+++ {file}"),
+    ]
 }

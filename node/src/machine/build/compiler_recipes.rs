@@ -3,27 +3,35 @@
 //! A recipe runs outside the sandbox. It therefore comes only from the sets in this executable,
 //! never from a set that a project has pinned.
 
-use std::{fs, path::PathBuf};
+use std::{fs, path::PathBuf, sync::Arc};
 
 use eval::Evaluation;
 use protocol::id::NarHash;
 use store::Store;
 
+use super::prepared_tools;
 use crate::{
-    machine::{Call, Machine, Result},
+    machine::{Call, Machine, Result, notice::Notice},
     realise::Realised,
     schedule::peer_archive,
 };
 
 /// The directory of each recipe, with its needs and its cost.
-const RECIPES: [(&str, &str); 2] = [
-    ("rust", "needs rustup on x86-64 Linux, and takes up to an hour on two cores"),
+const RECIPES: [(&str, &str); 3] = [
+    (
+        "rust",
+        "needs rustup on x86-64 Linux, and takes up to an hour on two cores; the tools for a first \
+         npm package then take another 15 minutes",
+    ),
+    (prepared_tools::DIRECTORY, "needs the Rust compiler, and takes about 20 minutes on two cores"),
     ("go", "needs x86-64 Linux, and takes about three minutes on two cores"),
 ];
 
 /// A script that makes a compiler on this machine.
 pub struct Recipe {
     pub name: &'static str,
+    /// The argument by which `assize bootstrap` finds the recipe.
+    pub argument: String,
     pub needs: &'static str,
     pub script: PathBuf,
     /// The directory for its files. An interrupted run continues there.
@@ -34,10 +42,7 @@ pub struct Recipe {
 /// Returns the recipe with this name, or the one that makes the archive with this hash.
 pub fn find(machine: &Machine, wanted: &str) -> Result<Option<Recipe>> {
     let cache = machine.cache();
-    let released = machine.builtin.released.iter();
-    let released =
-        released.map(|(_, archive)| Ok(local::builtin::unpack_released(cache, archive)?));
-    for set in [machine.builtin_set()].into_iter().chain(released) {
+    for (age, set) in machine.own_sets().enumerate() {
         let set = set?.path;
         for (name, needs) in RECIPES {
             let pins = fs::read_to_string(set.join(name).join("files.json")).unwrap_or_default();
@@ -46,6 +51,7 @@ pub fn find(machine: &Machine, wanted: &str) -> Result<Option<Recipe>> {
                 let work = cache.directory().join("recipes").join(name);
                 return Ok(Some(Recipe {
                     name,
+                    argument: if age == 0 { name } else { wanted }.into(),
                     needs,
                     script,
                     work,
@@ -61,7 +67,7 @@ impl Call {
     /// Offers to make a file that could not be fetched. Returns `true` if the store now has it.
     pub(super) fn offer_recipe(
         &self,
-        store: &Store,
+        store: &Arc<Store>,
         evaluation: &Evaluation,
         realised: &Realised,
     ) -> Result<bool> {
@@ -70,8 +76,13 @@ impl Call {
             .iter()
             .filter_map(|failure| evaluation.derivations.get(&failure.derivation));
         let missing = failed.filter_map(peer_archive).find(|nar| !store.contains(nar));
-        let Some(nar) = missing.filter(|_| !self.request.offline) else { return Ok(false) };
-        if let Some(recipe) = find(&self.machine, &nar.to_string())? {
+        let Some(nar) = missing else { return Ok(false) };
+        if !self.build_prepared_tools(store, evaluation, &nar)?
+            && !self.request.offline
+            && let Some(recipe) = find(&self.machine, &nar.to_string())?
+        {
+            self.machine
+                .tell(Notice::MissingCompiler { argument: &recipe.argument, needs: recipe.needs });
             self.machine.console.offer(&recipe);
         }
         Ok(store.contains(&nar))

@@ -13,7 +13,7 @@ use run::program;
 use crate::machine::{PackageError, Result, label};
 
 /// A requested output.
-#[derive(Debug, serde::Serialize)]
+#[derive(Debug, Clone, serde::Serialize)]
 pub struct RequestedOutput {
     pub attribute: String,
     pub output: String,

@@ -11,7 +11,10 @@ use sha2::{Digest as _, Sha256};
 use store::{Archive, Store};
 
 use super::bills::{Shipment, Subject};
-use crate::machine::{Call, Error, Result, votes::producers};
+use crate::{
+    archives,
+    machine::{Call, Error, Result},
+};
 
 /// Returns the programs in the output, or all its files if it has no program. Downloads an accepted
 /// output, but builds nothing. Returns `None` if the output is unknown or unavailable.
@@ -32,7 +35,7 @@ pub fn find(call: &Call, subject: &Subject) -> Result<Option<Vec<ShippedFile>>> 
     let is_program = |(path, content): &(String, &[u8])| {
         content.starts_with(b"\0asm") || executables.contains(path) || main.as_ref() == Some(path)
     };
-    let mut files = Vec::from_iter(producers::files(&archive));
+    let mut files = Vec::from_iter(archives::files(&archive));
     if files.iter().any(is_program) {
         files.retain(is_program);
     }

@@ -12,9 +12,6 @@ use crate::{
     sets::{Origin, Pin, archive},
 };
 
-/// The tool that unpacks archives, in the built-in packages.
-const UNPACK: &str = "stage0/seeds/unpack.wasm";
-
 impl Call {
     /// Returns the files of a pinned set. Downloads them unless they are in the cache.
     pub(crate) fn pinned_set(&self, name: &Name, pin: &Pin) -> Result<Tree> {
@@ -151,7 +148,12 @@ impl Call {
             newest::download(locations, &label, config, scratch)
         })?;
         let unpack = |packages: &Path, litter| {
-            self.block_on(archive::unpack_with(&builder, &packages.join(UNPACK), &file, litter))
+            self.block_on(archive::unpack_with(
+                &builder,
+                &packages.join(archive::UNPACK),
+                &file,
+                litter,
+            ))
         };
         let unpacked = unpack(
             &self.machine.builtin.files.in_cache(self.machine.cache())?,
@@ -190,6 +192,15 @@ impl Call {
 }
 
 impl Machine {
+    /// Returns the built-in set, and then those of all releases, the newest first.
+    pub(crate) fn own_sets(&self) -> impl Iterator<Item = Result<Tree>> {
+        let unpack = |(_, archive): &(&str, &[u8])| {
+            Ok(local::builtin::unpack_released(self.cache(), archive)?)
+        };
+        std::iter::once_with(|| self.builtin_set())
+            .chain(self.builtin.released.iter().rev().map(unpack))
+    }
+
     pub(crate) fn builtin_set(&self) -> Result<Tree> {
         self.create_home()?;
         Ok(Tree::assemble(self.cache(), &self.builtin.files.assembly()?)?)

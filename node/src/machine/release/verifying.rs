@@ -3,29 +3,43 @@
 //! The source is evaluated like a release: its names cannot relax the policy, and the setting
 //! `share` does not apply to it.
 
+mod basis;
+mod copies;
+mod counterpart;
+mod graph;
+mod inputs;
+mod npm;
+mod subject;
+
 use std::{
-    cmp::Reverse,
+    collections::BTreeSet,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use eval::{Evaluation, Mode, Request};
+use eval::{BUILD_FILE, Evaluation, Mode, Request};
 use fetch::internal::git;
 use local::tree::{Packed, Tree};
 use platform::paths::Real as _;
 use protocol::{name::Name, output::Output};
 use sha2::{Digest as _, Sha256};
-use store::{Assembly, Store};
+use store::Store;
 
+pub use self::{
+    basis::{Basis, Uncompiled},
+    counterpart::Counterpart,
+    inputs::{InputKind, OpaqueInput},
+    subject::{Entry, Files, Form, Subject, parse_digest},
+};
+use self::{copies::Copies, graph::Graph};
 use crate::{
+    archives::files,
     machine::{
-        BuildOptions, Call, Error, PackageError, Project, ProjectError, RequestedOutput, Result,
-        label,
+        BuildOptions, Call, Error, Found, Project, ProjectError, Result, label,
         notice::Notice,
-        project::locating::foreign_root,
+        project::{locating::foreign_root, setup},
         purpose::{Authorship, Purpose},
-        requested_outputs,
-        votes::producers::files,
+        requested_outputs, single_root,
     },
     release::{self, Judged},
     sets::{self, Origin, Pins},
@@ -39,10 +53,10 @@ pub enum Source {
     Git { url: String, revision: String },
 }
 
-/// A file, and the source that is claimed to give it.
+/// A subject, and the source that is claimed to give it.
 pub struct Check<'c> {
     pub path: &'c Path,
-    pub content: &'c [u8],
+    pub subject: &'c Subject,
     pub source: Source,
     /// The directory of the project in the source.
     pub inside: &'c Path,
@@ -51,15 +65,20 @@ pub struct Check<'c> {
     pub reads_private_git: bool,
 }
 
-/// The result of [`check`]. The caller compares the contents.
+/// The result of [`check`].
 pub struct Checked {
     /// The directory, or the address with its commit.
     pub source: String,
-    pub output: RequestedOutput,
-    /// The path and the content of the file in that output which corresponds to the checked one.
-    pub path: String,
-    pub content: Vec<u8>,
+    /// The text of the build file, if the source has none of its own.
+    pub derived: Option<String>,
+    pub built: Built,
+}
+
+/// The part of an output that corresponds to the subject, and the evidence for it.
+pub struct Built {
+    pub counterpart: Counterpart,
     pub judged: Judged,
+    pub basis: Basis,
 }
 
 pub fn sha256(content: &[u8]) -> String {
@@ -76,26 +95,107 @@ pub fn check(call: &Call, check: &Check<'_>) -> Result<Checked> {
         };
     });
     let (root, source) = open(&call, check)?;
-    // Without `root`, a symlink as the build file would choose the directory that it can read.
-    let project = Project { root: Some(root.clone()), ..Project::at(&root) };
-    let mut request =
-        call.request(&project, Some(pins(&call, &root)?), check.attribute, Mode::Build)?;
+    let (request, derived) = match derive(&call, &root, &source)? {
+        Some((request, text)) => (request, Some(text)),
+        None => {
+            // Without `root`, a symlink as the build file would choose the directory that it can read.
+            let project = Project { root: Some(root.clone()), ..Project::at(&root) };
+            (call.request(&project, Some(pins(&call, &root)?), None, Mode::Build)?, None)
+        }
+    };
+    let attribute = check.attribute.filter(|text| !matches!(*text, "" | ".")).map(String::from);
+    let built = build_without_copies(&call, check, Request { attribute, ..request })?;
+    Ok(Checked { source, derived, built })
+}
+
+/// Returns the basis of a release, as far as its derivations show it.
+pub fn release_basis(
+    call: &Call,
+    found: &Found,
+    evaluation: &Evaluation,
+    judged: &Judged,
+) -> Result<Basis> {
     let store = call.machine.store()?;
-    let evaluation = evaluate(&call, &store, &mut request, check.content)?;
+    call.machine.add_sources(&store, evaluation)?;
+    let request = release::request(&found.source, "", Mode::Build)?;
+    let root = single_root(evaluation, &found.label())?.derivation;
+    Basis::find(call, &request, &Graph::new(&store, evaluation, &judged.resolution, root), None)
+}
+
+/// Returns the request for the build file that `init` would write, and its text, unless the
+/// directory has a build file or no known kind of source.
+fn derive(call: &Call, root: &Path, source: &str) -> Result<Option<(Request, String)>> {
+    if root.join(BUILD_FILE).symlink_metadata().is_ok() {
+        return Ok(None);
+    }
+    let repository = source.split('#').next().unwrap_or_default().trim_end_matches(".git");
+    let name = setup::project_name(Path::new(repository));
+    let Some(setup) = setup::derive(call, root, &name)? else { return Ok(None) };
+    call.machine.tell(Notice::DerivedBuildFile(&setup));
+    Ok(Some((setup::request(call, root, &setup)?, setup.text)))
+}
+
+/// Builds a source without its copies of the checked files. A package may well copy its README, so
+/// texts are left out only if the whole subject is committed, and return if the build needs them.
+fn build_without_copies(call: &Call, check: &Check<'_>, mut request: Request) -> Result<Built> {
+    let store = call.machine.store()?;
+    let evaluation = call.evaluate_with_commits(&mut request)?;
+    call.machine.add_sources(&store, &evaluation)?;
+    let copies = Copies::find(&store, &evaluation, check.subject)?;
+    let build_without = |digests: &BTreeSet<String>| {
+        if digests.is_empty() {
+            return build(call, &store, check, &request, &evaluation);
+        }
+        let mut request = copies::without(call, &request, &evaluation, digests)?;
+        let evaluation = call.evaluate_with_commits(&mut request)?;
+        build(call, &store, check, &request, &evaluation)
+    };
+    let is_committed = copies.is_complete && !copies.texts.is_empty();
+    if is_committed || !copies.binaries.is_empty() {
+        call.machine.tell(Notice::SourceContainsFile);
+    }
+    if !is_committed {
+        return build_without(&copies.binaries);
+    }
+    let first = match build_without(&copies.all()) {
+        Ok(built) if built.counterpart.is_equal() => return Ok(built),
+        Err(Error::Interrupted) => return Err(Error::Interrupted),
+        first => first,
+    };
+    let mut second = build_without(&copies.binaries)?;
+    if !second.counterpart.is_equal() {
+        return first.or(Ok(second));
+    }
+    call.machine.tell(Notice::SourceContainsText);
+    second.basis.mark_as_copy(&second.counterpart.path);
+    Ok(second)
+}
+
+/// Gets the outputs of an evaluation, and finds the subject in them.
+fn build(
+    call: &Call,
+    store: &Arc<Store>,
+    check: &Check<'_>,
+    request: &Request,
+    evaluation: &Evaluation,
+) -> Result<Built> {
     let options =
         BuildOptions { no_substitute: call.request.reading.no_substitute, ..Default::default() };
-    let realised = call.build(&store, foreign_root(), &evaluation, &options)?;
-    let Counterpart { output, path, content } =
-        counterpart(&store, requested_outputs(&evaluation, &realised.roots), check)?;
-    let trust = call.judgement(&store, None)?;
+    let realised = call.build(store, foreign_root(), evaluation, &options)?;
+    let outputs = requested_outputs(evaluation, &realised.roots);
+    let counterpart = counterpart::find(store, &outputs, check.subject, check.path)?;
+    let Counterpart { output, path, expected, .. } = &counterpart;
+    let trust = call.judgement(store, None)?;
     let root = evaluation.roots.iter().find(|root| label(root) == output.attribute);
     let root = root.expect("each output belongs to a root");
     let archive = Output { nar: output.nar, size: output.size };
     let judged = Judged {
-        resolution: call.machine.resolve(&trust, &evaluation)?,
-        reproducers: release::reproducers(&trust, &evaluation, root, &archive)?,
+        resolution: call.machine.resolve(&trust, evaluation)?,
+        reproducers: release::reproducers(&trust, evaluation, root, &archive)?,
     };
-    Ok(Checked { source, output, path, content, judged })
+    let graph = Graph::new(store, evaluation, &judged.resolution, root.derivation);
+    let basis = Basis::find(call, request, &graph, Some((path, expected)))?;
+    Ok(Built { counterpart, judged, basis })
 }
 
 /// Returns the directory of the project, and its description.
@@ -112,7 +212,7 @@ fn open(call: &Call, check: &Check<'_>) -> Result<(PathBuf, String)> {
                 is_foreign: false,
                 has_foreign_submodules: !check.reads_private_git,
             })?;
-            report_ignored_attributes(call, &tree);
+            report_ignored_attributes(call, &tree)?;
             (real(&tree.path)?, format!("{}#{commit}", git::shown(url)))
         }
     };
@@ -122,18 +222,18 @@ fn open(call: &Call, check: &Check<'_>) -> Result<(PathBuf, String)> {
     }
 }
 
-/// Reports the rules in a commit's `.gitattributes` that would give a clone other files.
-fn report_ignored_attributes(call: &Call, commit: &Tree) {
-    let path = commit.path.join(".gitattributes");
-    if path.is_symlink() {
-        return;
-    }
-    let Ok(text) = std::fs::read_to_string(path) else { return };
-    for rule in ["eol=crlf", "filter=lfs"] {
+/// Reports the rules in a commit's `.gitattributes` files that would give a clone other files.
+fn report_ignored_attributes(call: &Call, commit: &Tree) -> Result<()> {
+    let packed = Packed::from_path(call.machine.cache(), &commit.path, &[])?;
+    let settings =
+        files(&packed.archive).filter(|(path, _)| Path::new(path).ends_with(".gitattributes"));
+    let text = String::from_iter(settings.map(|(_, content)| String::from_utf8_lossy(content)));
+    for rule in ["eol=crlf", "filter=lfs", "working-tree-encoding"] {
         if text.contains(rule) {
             call.machine.tell(Notice::IgnoredGitAttribute(rule));
         }
     }
+    Ok(())
 }
 
 /// Returns the project's pins. Warns of each set that is not Assize's own, since it chooses the
@@ -155,101 +255,4 @@ fn pins(call: &Call, root: &Path) -> Result<Pins> {
         }
     }
     Ok(pins)
-}
-
-/// Evaluates a request without any copy of a binary file, which the build could merely pass on.
-fn evaluate(
-    call: &Call,
-    store: &Arc<Store>,
-    request: &mut Request,
-    file: &[u8],
-) -> Result<Evaluation> {
-    let evaluation = call.evaluate_with_commits(request)?;
-    call.machine.add_sources(store, &evaluation)?;
-    let mut has_copy = false;
-    for source in &evaluation.sources {
-        has_copy |= files(&store.open_nar(&source.hash)?).any(|(_, content)| content == file);
-    }
-    if !has_copy {
-        return Ok(evaluation);
-    }
-    // A package may well copy its README.
-    if !file.contains(&0) {
-        call.machine.tell(Notice::SourceContainsText);
-        return Ok(evaluation);
-    }
-    call.machine.tell(Notice::SourceContainsFile);
-    let cache = call.machine.cache();
-    let whole =
-        Packed::from_path(cache, &release::collect(cache, request, &evaluation.uses)?.path, &[])?;
-    let mut rest = Assembly::from(&whole.archive);
-    remove_copies(&mut rest, file);
-    let attribute = request.attribute.as_deref().unwrap_or_default();
-    call.evaluate_request(&release::request(
-        &Tree::assemble(cache, &rest)?,
-        attribute,
-        Mode::Build,
-    )?)
-}
-
-/// Returns `true` if `tree` has had nothing but copies of `file`.
-fn remove_copies(tree: &mut Assembly<'_>, file: &[u8]) -> bool {
-    match tree {
-        Assembly::File { content, .. } => *content == file,
-        Assembly::Directory(entries) if !entries.is_empty() => {
-            entries.retain(|_, entry| !remove_copies(entry, file));
-            entries.is_empty()
-        }
-        _ => false,
-    }
-}
-
-/// The file in an output that corresponds to the checked one.
-struct Counterpart {
-    output: RequestedOutput,
-    path: String,
-    content: Vec<u8>,
-}
-
-/// The resemblance of a file to the checked one. Fields are compared in their order. The path counts
-/// first, so that one output cannot pass as another.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Likeness {
-    /// The number of equal components at the end of both paths.
-    common_components: usize,
-    has_same_content: bool,
-    /// `true` if the first four bytes are equal, which usually tell the type of a file.
-    has_same_magic: bool,
-    size_difference: Reverse<usize>,
-}
-
-impl Check<'_> {
-    fn likeness(&self, path: &str, content: &[u8]) -> Likeness {
-        let components = Path::new(path).iter().rev().zip(self.path.iter().rev());
-        Likeness {
-            common_components: components.take_while(|(a, b)| a == b).count(),
-            has_same_content: content == self.content,
-            has_same_magic: content.first_chunk::<4>() == self.content.first_chunk(),
-            size_difference: Reverse(content.len().abs_diff(self.content.len())),
-        }
-    }
-}
-
-/// Chooses the file to compare with.
-fn counterpart(
-    store: &Store,
-    outputs: Vec<RequestedOutput>,
-    check: &Check<'_>,
-) -> Result<Counterpart> {
-    let mut candidates = Vec::new();
-    for output in outputs {
-        store.check_nar(&output.nar)?;
-        let archive = store.open_nar(&output.nar)?;
-        let best = files(&archive).max_by_key(|(path, content)| check.likeness(path, content));
-        if let Some((path, content)) = best {
-            candidates.push(Counterpart { output, path, content: content.to_vec() });
-        }
-    }
-    let best = candidates.into_iter().max_by_key(|file| check.likeness(&file.path, &file.content));
-    Ok(best.ok_or(PackageError::NoOutputs)?)
 }

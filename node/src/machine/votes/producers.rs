@@ -5,13 +5,15 @@ use std::{fs, io, path::Path, sync::Arc};
 use protocol::{
     id::{ActionId, NarHash},
     name::Name,
-    nar::Node,
     output::Output,
     statement::Body,
 };
-use store::{Archive, Store};
+use store::Store;
 
-use crate::machine::{Call, Result};
+use crate::{
+    archives::files,
+    machine::{Call, Result},
+};
 
 /// Maximum size of a file whose producer is sought, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 30;
@@ -60,15 +62,6 @@ struct Rank {
     is_unused: bool,
     is_unaccepted: bool,
     has_no_votes: bool,
-}
-
-/// Returns the path and the content of each regular file in an archive.
-pub(crate) fn files(archive: &Archive) -> impl Iterator<Item = (String, &[u8])> {
-    let index = archive.index();
-    index.walk(archive.bytes()).into_iter().filter_map(|(path, id)| {
-        let Node::File { .. } = index.node_of(id) else { return None };
-        Some((String::from_utf8_lossy(&path).into(), index.content(id, archive.bytes())?))
-    })
 }
 
 /// Searches the builds of this machine and all known votes. Prefers an output that is accepted.
