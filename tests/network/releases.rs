@@ -118,7 +118,10 @@ fn only_builders_of_all_steps_have_reproduced() {
     user.sandbox.configure("{ policy: { rule: 'watcher' }, network: { mdns: false } }");
     user.wait_for_verdict("alice/small", 0);
     assert_eq!(user.sandbox.run(["verify", "alice/small", "--policy", "majority"]).code, 10);
-    assert!(user.sandbox.ok(["verify", "alice/small"]).contains("from source by alice, watcher\n"));
+    // The package only copies a binary file.
+    let said = user.sandbox.ok(["verify", "alice/small"]);
+    assert!(said.contains("repeated by alice, watcher, with 1 input"), "{said}");
+    assert!(said.contains("large.bin") && !said.contains("from source"), "{said}");
 }
 
 #[test]

@@ -282,7 +282,8 @@ class Pinned(WithAssize):
         directory = Path(os.environ["PINNED"])
         self.publish(directory)
         pinned = (ROOT / "packages" / directory.name / "files.json").read_text()
-        fetches = "std.mapWithKey(function(name, it) (import 'assize.libsonnet').fetch({ name: name, archive: it.archive, hash: it.hash }), %s)"
+        fetch = "(import 'assize.libsonnet').fetch({ name: name, archive: row.archive, hash: row.hash })"
+        fetches = f"std.mapWithKey(function(name, row) {fetch}, %s)"
         (self.top / "build.jsonnet").write_text(fetches % pinned)
         said = self.shell(self.assize, "build", "--all")
         for row in json.loads(pinned).values():

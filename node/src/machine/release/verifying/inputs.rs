@@ -175,8 +175,9 @@ impl Inputs {
         for source in &graph.evaluation.sources {
             let is_input = used.contains(&Input::Nar(source.hash));
             let top = project_path(request, &source.path);
-            if let Some(commit) = top.to_string_lossy().strip_prefix(COMMIT_KEY) {
-                commits.extend(is_input.then(|| commit.trim_end_matches('/').to_owned()));
+            let set = request.sets.iter().find(|(_, directory)| source.path == **directory);
+            if let Some(commit) = set.and_then(|(key, _)| key.strip_prefix(COMMIT_KEY)) {
+                commits.extend(is_input.then(|| commit.to_owned()));
                 continue;
             }
             let archive = graph.store.open_nar(&source.hash)?;

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, fs, io, path::Path};
 
 use local::tree;
+use platform::paths::Real as _;
 
 use super::sha256;
 use crate::{
@@ -97,7 +98,7 @@ impl Subject {
         }
         let builder = call.machine.builder(&call.machine.store()?);
         let tool = call.machine.builtin.files.in_cache(call.machine.cache())?.join(archive::UNPACK);
-        let path = fs::canonicalize(path)?;
+        let path = path.real()?;
         let (tree, notices) =
             match call.block_on(archive::unpack_with(&builder, &tool, &path, &[]))? {
                 Ok(unpacked) => unpacked,
