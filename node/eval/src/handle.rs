@@ -124,11 +124,15 @@ pub(super) fn token(val: &Val) -> Result<Option<Token>> {
     let Val::Obj(object) = val else {
         return Ok(None);
     };
-    let field = TOKEN_FIELD.with(IStr::clone);
-    if !object.has_field_include_hidden(field.clone()) {
+    if !is_handle(object) {
         return Ok(None);
     }
-    Ok(object.get(field)?.as_ref().and_then(Opaque::reveal))
+    Ok(object.get(TOKEN_FIELD.with(IStr::clone))?.as_ref().and_then(Opaque::reveal))
+}
+
+/// Unlike [`token`], this evaluates nothing.
+pub(super) fn is_handle(object: &ObjValue) -> bool {
+    object.has_field_include_hidden(TOKEN_FIELD.with(IStr::clone))
 }
 
 /// Returns `false` for the internal fields of handles, which messages must not mention.
@@ -179,6 +183,10 @@ impl Token {
 }
 
 impl LazyDerivation {
+    pub(super) fn is_resolved(&self) -> bool {
+        matches!(self.state.get(), State::Done(_))
+    }
+
     pub(super) fn is_fetch(&self) -> bool {
         matches!(self.kind, Kind::Fetch)
     }

@@ -17,6 +17,7 @@ use protocol::text;
 
 use super::{
     error::{Fault, SourceLocation},
+    mistakes::watching,
     nesting::{self, Import, Kind},
     session::{Session, project_file},
 };
@@ -60,7 +61,8 @@ pub(super) struct Imports {
     counted: RefCell<BTreeSet<PathBuf>>,
     #[trace(skip)]
     total_bytes: Cell<u64>,
-    /// The files that are imported as text or as bytes, by the names that the evaluator has for them.
+    /// The files that are imported as text, as bytes or with probes, by the names that the evaluator has
+    /// for them.
     #[trace(skip)]
     data: RefCell<BTreeMap<String, (PathBuf, Kind)>>,
 }
@@ -135,15 +137,31 @@ impl Imports {
             self.session.fail_at(at.clone(), Fault::Import { path: path.to_owned(), why })
         })?;
         if let Some(kind @ (Kind::Text | Kind::Data)) = kind {
-            // The evaluator caches one content for each path, but each kind is decoded differently.
-            let name = SourcePath::new(SourceVirtual(format!("{kind:?} {resolved:?}").into()));
-            self.data.borrow_mut().insert(name.to_string(), (resolved, kind));
-            return Ok(name);
+            return Ok(self.alias(resolved, kind));
         }
         if !self.scanned.borrow().contains_key(&resolved) {
             self.scan(&resolved, path, at, kind.is_some())?;
         }
+        if kind.is_some()
+            && !self.is_also_data(from, path)
+            && watching::is_watched(&self.session.request, &resolved)
+        {
+            return Ok(self.alias(resolved, Kind::Code));
+        }
         Ok(SourcePath::new(SourceFile::new(resolved)))
+    }
+
+    /// The evaluator caches one content for each path, but each kind is decoded differently.
+    fn alias(&self, resolved: PathBuf, kind: Kind) -> SourcePath {
+        let name = SourcePath::new(SourceVirtual(format!("{kind:?} {resolved:?}").into()));
+        self.data.borrow_mut().insert(name.to_string(), (resolved, kind));
+        name
+    }
+
+    fn is_also_data(&self, from: &Path, path: &str) -> bool {
+        let scanned = self.scanned.borrow();
+        let mut imports = scanned.get(from).into_iter().flatten().map(|found| &found.import);
+        imports.any(|import| import.path == path && import.kind != Kind::Code)
     }
 
     /// Checks that a file is safe to parse, and stores its imports.
@@ -196,18 +214,25 @@ impl ImportResolver for Imports {
     }
 
     fn load_file_contents(&self, resolved: &SourcePath) -> Result<Vec<u8>> {
+        let alias = self.data.borrow().get(&resolved.to_string()).cloned();
+        let is_watched = project_file(resolved).is_none() && matches!(alias, Some((_, Kind::Code)));
         let (path, kind) = if let Some(path) = project_file(resolved) {
             (path.to_owned(), Kind::Code)
-        } else if let Some(data) = self.data.borrow().get(&resolved.to_string()) {
-            data.clone()
+        } else if let Some(alias) = alias {
+            alias
         } else if let Some(pinned) = self.pinned_library() {
             (pinned, Kind::Code)
         } else {
             return Ok(LIBRARY_TEXT.into());
         };
-        self.load(&path, kind).map_err(|why| -> Error {
+        let bytes = self.load(&path, kind).map_err(|why| -> Error {
             self.session.fail(Fault::Import { path: path.to_string_lossy().into_owned(), why })
-        })
+        })?;
+        if !is_watched {
+            return Ok(bytes);
+        }
+        watching::load_file(&self.session, path, &String::from_utf8_lossy(&bytes))?;
+        Ok(watching::STAND_IN.into())
     }
 
     fn as_any(&self) -> &dyn Any {

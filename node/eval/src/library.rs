@@ -5,10 +5,13 @@
 //! a helper in the library fails, the error should point to the author's call to that helper. For
 //! this purpose, [`located`] wraps the helper and passes it the location of the call.
 
-use std::{any::Any, rc::Rc};
+use std::{
+    any::Any,
+    rc::{Rc, Weak},
+};
 
 use jrsonnet_evaluator::{
-    ContextBuilder, ContextInitializer, ObjValueBuilder, Result, Thunk, Val,
+    Context, ContextBuilder, ContextInitializer, ObjValueBuilder, Result, State, Thunk, Val,
     function::{CallLocation, TlaArg},
     parser::{Source, SourceVirtual, Span},
     trace::PathResolver,
@@ -22,6 +25,7 @@ use super::{
     error::Fault,
     handle,
     imports::LIBRARY,
+    mistakes::watching,
     native::{Call, Native, Opaque, apply, lazy},
     read::{Fields, describe},
     session::{Session, project_file, span_location},
@@ -41,7 +45,7 @@ impl Globals {
     pub(super) fn new(session: &Rc<Session>) -> Self {
         // File paths are already relative to the root. `Absolute` leaves them unchanged.
         let std = Std::new(PathResolver::Absolute);
-        std.settings_mut().trace_printer = Box::new(Traces);
+        std.settings_mut().trace_printer = Box::new(Traces(Rc::downgrade(session)));
         Self { std, native: natives(session), session: session.clone() }
     }
 }
@@ -49,6 +53,15 @@ impl Globals {
 impl ContextInitializer for Globals {
     fn reserve_vars(&self) -> usize {
         2
+    }
+
+    fn initialize(&self, state: State, file: Source) -> Context {
+        let mut builder = ContextBuilder::with_capacity(state.clone(), self.reserve_vars());
+        match watching::take_file(&self.session, state) {
+            Some(value) => _ = builder.bind(watching::STAND_IN, value),
+            None => self.populate(file, &mut builder),
+        }
+        builder.build()
     }
 
     fn populate(&self, file: Source, builder: &mut ContextBuilder) {
@@ -75,10 +88,13 @@ impl ContextInitializer for Globals {
 }
 
 /// Sends the output of `std.trace` to the parent process.
-struct Traces;
+struct Traces(Weak<Session>);
 
 impl TracePrinter for Traces {
     fn print_trace(&self, loc: CallLocation<'_>, value: jrsonnet_evaluator::IStr) {
+        if self.0.upgrade().is_some_and(|session| session.is_closed()) {
+            return;
+        }
         match loc.0.and_then(span_location) {
             Some(at) => stderr::trace(&format!("{}:{}: {value}", at.file, at.line)),
             None => stderr::trace(&value),

@@ -176,7 +176,11 @@ pub fn omission_hint<'s>(
         .partition(|path| path.rsplit('/').next().is_some_and(|name| words.contains(name)));
     let failure = failure.to_lowercase();
     if paths.is_empty() && SIGNS_OF_ABSENCE.iter().any(|sign| failure.contains(sign)) {
-        paths.extend(others.into_iter().filter(|path| !path.ends_with(".git")));
+        paths.extend(
+            others
+                .into_iter()
+                .filter(|path| !path.ends_with(".git") && !path.ends_with("assize-failed")),
+        );
     }
     let more = if paths.len() > PATHS_SHOWN_MAX { " and more" } else { "" };
     paths.truncate(PATHS_SHOWN_MAX);

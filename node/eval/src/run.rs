@@ -12,7 +12,7 @@ use super::{
     imports::Imports,
     json,
     library::Globals,
-    nesting,
+    mistakes, nesting,
     read::describe,
     session::{Activity, CALL_DEPTH_MAX, OnDerivation, Session},
     wire::Outcome,
@@ -71,13 +71,17 @@ pub(super) fn run(
     }
     let result = result.map_err(|error| {
         let attribute = run.at.to_string();
-        let mut error =
+        let error =
             session.explain(&error, Some(attribute.as_str()).filter(|path| !path.is_empty()));
+        let mut error = mistakes::blame(&session, error);
         error.at.get_or_insert_with(|| locate_attribute(request, &run.at));
         error.cleaned()
     });
     match result {
-        Ok(outcome) => Ok(Outcome { reads, sources, ..outcome }),
+        Ok(outcome) => {
+            mistakes::warn(&session);
+            Ok(Outcome { reads, sources, ..outcome })
+        }
         Err(error) if reads.outputs.iter().all(|read| read.voted.is_none()) => Err(error),
         // An answer from votes may have caused the error, so the caller must check those first.
         Err(error) => {

@@ -2,7 +2,7 @@
 //! Jsonnet.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     path::{Path, PathBuf},
     rc::Rc,
@@ -26,6 +26,7 @@ use super::{
     FileUse, Pack, Request, SourceUse,
     answers::OpenQuestion,
     error::{EvalError, Fault, SourceLocation, clean},
+    record::Record,
 };
 
 /// Maximum number of nested calls. Chains of derivations do not count towards this limit, because
@@ -34,6 +35,9 @@ pub(super) const CALL_DEPTH_MAX: usize = 4000;
 
 /// Maximum number of frames in a trace.
 const FRAMES_MAX: usize = 20;
+
+/// Maximum number of characters that are shown on each side of a syntax error.
+const CONTEXT_CHARS_MAX: usize = 60;
 
 /// First character of our own error messages while they pass through Jsonnet. It is followed by an
 /// index into `Session::failures`.
@@ -76,6 +80,8 @@ pub(super) struct Session {
     /// The fetches of the compilers for which outputs are read.
     pub(super) compilers: RefCell<BTreeSet<DerivationId>>,
     pub(super) notes: RefCell<super::notes::Pending>,
+    pub(super) record: RefCell<Record>,
+    is_closed: Cell<bool>,
     uses: RefCell<BTreeSet<FileUse>>,
     pub(super) activity: Arc<Activity>,
     pack: Pack,
@@ -102,6 +108,8 @@ impl Session {
             reads: RefCell::default(),
             compilers: RefCell::default(),
             notes: RefCell::default(),
+            record: RefCell::default(),
+            is_closed: Cell::new(false),
             uses: RefCell::default(),
             activity,
             pack,
@@ -114,11 +122,22 @@ impl Session {
         }
     }
 
+    /// Ends the evaluation of the request. Values that are examined afterwards send no derivations
+    /// and no traces.
+    pub(super) fn close(&self) -> Record {
+        self.is_closed.set(true);
+        self.record.take()
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.is_closed.get()
+    }
+
     /// Returns the id of a derivation. If the derivation is new, passes its encoding to
     /// `on_derivation`.
     pub(super) fn register(&self, derivation: &Derivation) -> DerivationId {
         let (id, encoding) = derivation.id_and_bytes();
-        if self.known.borrow_mut().insert(id) {
+        if !self.is_closed() && self.known.borrow_mut().insert(id) {
             self.on_derivation.borrow_mut()(&encoding);
         }
         id
@@ -279,6 +298,9 @@ impl Session {
         if known.as_ref().is_some_and(|at| at.line == 0) {
             trace.clear();
         }
+        if let (ErrorKind::ImportSyntaxError { path, .. }, Some(at)) = (error.error(), &known) {
+            trace.splice(..0, marked_line(path.code(), at));
+        }
         EvalError { at: known.or(innermost), fault: Box::new(fault), trace }
     }
 
@@ -336,6 +358,14 @@ impl Session {
             }
         }
     }
+}
+
+/// Returns the line at a location, and below it a mark for the column.
+fn marked_line(text: &str, at: &SourceLocation) -> [String; 2] {
+    let line = text.lines().nth(at.line as usize - 1).unwrap_or_default();
+    let before = (at.column as usize - 1).min(CONTEXT_CHARS_MAX);
+    let shown = line.chars().skip(at.column as usize - 1 - before).take(before + CONTEXT_CHARS_MAX);
+    [String::from_iter(shown).replace('\t', " "), " ".repeat(before) + "^"]
 }
 
 fn suggestion<T: std::fmt::Display>(similar: &[T]) -> Option<String> {
