@@ -8,6 +8,9 @@ use protocol::{
 };
 use store::Archive;
 
+/// Maximum length of a chain of symlinks, as in a build.
+const SYMLINKS_MAX: usize = 40;
+
 /// The reason why a file of an output is not a program.
 #[derive(Debug, thiserror::Error)]
 pub enum ProgramError {
@@ -44,11 +47,34 @@ pub fn choose_output<'o>(outputs: &'o Outputs, name: Option<&Name>) -> Option<&'
 
 /// Returns the content of the file at `path`. An empty path refers to the output itself.
 pub fn read<'a>(archive: &'a Archive, path: &str) -> Option<&'a [u8]> {
-    let found = archive.index().lookup(path.as_bytes(), archive.bytes())?;
+    let found = archive.index().lookup(follow(archive, path)?.as_bytes(), archive.bytes())?;
     match archive.index().node_of(found) {
         Node::File { .. } => archive.index().content(found, archive.bytes()),
         _ => None,
     }
+}
+
+/// Returns the path at which a chain of symlinks ends, unless it leaves the output.
+pub(crate) fn follow(archive: &Archive, path: &str) -> Option<String> {
+    let mut path = path.to_owned();
+    for _ in 0..=SYMLINKS_MAX {
+        let found = archive.index().lookup(path.as_bytes(), archive.bytes())?;
+        let Node::Symlink { .. } = archive.index().node_of(found) else { return Some(path) };
+        let target = str::from_utf8(archive.index().content(found, archive.bytes())?).ok()?;
+        if target.starts_with('/') {
+            return None;
+        }
+        let mut parts = Vec::from_iter(path.split('/'));
+        for part in [".."].into_iter().chain(target.split('/')) {
+            match part {
+                "" | "." => {}
+                ".." => _ = parts.pop()?,
+                name => parts.push(name),
+            }
+        }
+        path = parts.join("/");
+    }
+    None
 }
 
 /// Guesses the program's path when the package does not specify one. Tries the following, in order:

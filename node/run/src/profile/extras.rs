@@ -33,7 +33,7 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("share/fish/vendor_completions.d", "share/completions/fish"),
 ];
 
-/// Returns the plain names in a directory, each with its path. A symlink stands for a file beside it.
+/// Returns the plain names in a directory, each with its path. A symlink stands for its target.
 pub(super) fn entries(archive: &Archive, directory: &str) -> Vec<(Name, String)> {
     let index = archive.index();
     let bytes = archive.bytes();
@@ -45,11 +45,8 @@ pub(super) fn entries(archive: &Archive, directory: &str) -> Vec<(Name, String)>
     };
     let entry = |id: &_| {
         let name = plain(index.name(*id, bytes))?;
-        let target = match index.node_of(*id) {
-            Node::Symlink { .. } => plain(index.content(*id, bytes)?)?,
-            _ => name.clone(),
-        };
-        Some((name, format!("{directory}/{target}")))
+        let path = crate::program::follow(archive, &format!("{directory}/{name}"))?;
+        Some((name, path))
     };
     index.children(children).iter().filter_map(entry).take(FILES_MAX).collect()
 }
