@@ -181,10 +181,17 @@ pub(crate) fn for_sources(directory: &Path, name: &Name) -> Option<Template> {
         return template(Kind::Npm, "package.json", NPM_BUILD.into());
     }
     if let Some(file) = system.or(first_file(directory, &MAKE_FILES)) {
-        let text = MAKE_BUILD.replace("FIELDS", &fields(directory)).replace("NAME", name.as_str());
+        let text = versioned(MAKE_BUILD, directory)
+            .replace("FIELDS", &fields(directory))
+            .replace("NAME", name.as_str());
         return template(Kind::BuildSystem, file, text);
     }
     for_c_files(directory, name)
+}
+
+fn versioned(text: &str, directory: &Path) -> String {
+    local::internal::tagged_version(directory)
+        .map_or(text.into(), |version| text.replace("0.1.0", &version))
 }
 
 fn has_scripts(directory: &Path) -> bool {
@@ -205,7 +212,9 @@ fn for_c_files(directory: &Path, name: &Name) -> Option<Template> {
     Some(Template {
         kind: if has_main { Kind::C } else { Kind::CWithoutMain },
         file: format!("{place}/*.c"),
-        text: BUILD.replace("SOURCES", sources).replace("NAME", name.as_str()),
+        text: versioned(BUILD, directory)
+            .replace("SOURCES", sources)
+            .replace("NAME", name.as_str()),
     })
 }
 

@@ -1,7 +1,7 @@
 //! Finds the files in a directory that a project does not track. They differ between checkouts of
 //! one commit, and often hold secrets.
 
-mod git;
+pub(crate) mod git;
 
 use std::{
     fs, io,

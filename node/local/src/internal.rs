@@ -7,3 +7,5 @@ pub mod records {
 pub mod staging {
     pub use crate::staging::*;
 }
+
+pub use crate::ignored::git::tagged_version;

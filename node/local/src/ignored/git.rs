@@ -216,3 +216,14 @@ fn git(directory: &Path, args: &[&str]) -> Option<Output> {
         .ok()
         .filter(|output| output.status.success())
 }
+
+/// Returns the version in the latest tag, such as `1.2` for `v1.2`, if a directory is a whole repository.
+pub fn tagged_version(directory: &Path) -> Option<String> {
+    directory.join(".git").metadata().ok()?;
+    let tag =
+        String::from_utf8(git(directory, &["describe", "--tags", "--abbrev=0"])?.stdout).ok()?;
+    let version = tag.trim().trim_start_matches('v');
+    let is_plain =
+        version.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".+-".contains(&byte));
+    (is_plain && version.starts_with(|first: char| first.is_ascii_digit())).then(|| version.into())
+}
