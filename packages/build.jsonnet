@@ -7,7 +7,7 @@ local assize = import 'assize.libsonnet';
   // The tools with which all builds begin. stage0/README.md is their manual.
   stage0:: {
     [name]: assize.source('stage0/seeds/%s.wasm' % name)
-    for name in ['files', 'graft', 'includes', 'unpack', 'validate', 'wat']
+    for name in ['files', 'graft', 'hasten', 'includes', 'unpack', 'validate', 'wat']
   },
 
   local stage0 = $.stage0,
@@ -69,6 +69,7 @@ local assize = import 'assize.libsonnet';
   'crc64-module':: modules.crc64,
 
   clang: compiler.clang { check:: $.hello.check },
+  fastClang:: compiler.hastened { check:: ($ { clang: self.fastClang }).hello.check },
   sysroot: compiler.sysroot { check:: $.hello.check },
 
   // Needs only stage 0: a program in WebAssembly text, and the lists that it prints.

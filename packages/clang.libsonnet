@@ -22,6 +22,21 @@ function(assize, stage0, tools)
       build:: tools.unpack({ name: 'clang', archive: archive, strip: 2, only: ['llvm.core.wasm'] }),
     },
 
+    // The same compiler without its assertions. stage0/README.md says how to find these numbers in another version.
+    hastened: self.clang {
+      local numbers = {
+        '22.0.0-git20542': { assertFail: '48', unreachableInternal: '233', debugFlag: '18198229' },
+      }[release.version],
+      local prebuilt = super.build,
+      build:: assize.run({
+        name: 'clang',
+        tool: stage0.hasten,
+        inputs: { clang: prebuilt },
+        args: ['/in/clang/llvm.core.wasm', '/out/llvm.core.wasm', '--zero', numbers.debugFlag] +
+              ['--never', numbers.assertFail, '--never', numbers.unreachableInternal],
+      }),
+    },
+
     sysroot: release {
       name:: 'wasi-sysroot',
       license+:: ' AND BSD-2-Clause AND MIT',
