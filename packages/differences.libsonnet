@@ -1,5 +1,6 @@
 // What a user of each native program would miss. The catalogue shows these lines.
 {
+  '7zz': 'No RAR, and no self-extracting archives',
   awk: '`rand` gives other numbers than with glibc',
   boolector: '`--time` has no effect. Reads no compressed files. The only SAT solver is CaDiCaL',
   busybox: 'Has the utilities that `busybox --help` lists. The shell has no line editing or job control, and [`bash` is not GNU Bash](packaging/shell.md#know-the-shell)',
@@ -21,12 +22,14 @@
   less: 'Reads no settings or history in your home directory, unless you allow it',
   lg2: 'Only reads, has [fewer options](../packages/unix/README.md) than Git, and must run in the top directory',
   lua: 'C modules fail. Commands need `busybox`',
+  magick: 'No HEIC, AVIF, JPEG XL, OpenEXR, raw photos, HDRI or display. Reads no PDF; use `pdftoppm`. Has the 14 standard fonts of PDF, and others as files that you name',
   make: 'No `load`, Guile or `--load-average`. Its recipes can start only WebAssembly programs',
   mutool: 'No HTML, EPUB, XPS, JavaScript or ICC profiles. The only built-in fonts are the 14 standard fonts of PDF',
   nano: 'Reads `~/.nanorc`, but no other settings or history in your home directory, unless you allow it',
   ncurses: 'Takes an unknown terminal for `xterm-256color`',
   pandoc: 'Writes no PDF, and runs no filter programs',
   patch: 'Cannot apply `ed` scripts. Its questions get their default answers. A backup outside the current directory needs `-V simple`, because it cannot look for numbered ones there',
+  pdftotext: 'No `pdftocairo` or `pdfsig`. A font that a document does not contain is replaced by one of the 14 standard fonts',
   perl: 'No `Socket`, threads or DBM files, and no modules that need them. `Encode` has no East Asian, EBCDIC or symbol encodings. No manual pages',
   python: 'Lacks [some modules](packaging/lock-files.md#know-the-limits-of-python), and so do its applications',
   quickjs: 'No `os.exec` or workers. Applications get [a part of Node.js](packaging/lock-files.md#know-the-limits-of-javascript)',

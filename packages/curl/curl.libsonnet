@@ -27,6 +27,7 @@ function(assize, packages) packages.sh.program {
   }), { license: 'MPL-2.0' }),
 
   buildSystem:: 'make',
+  exceptions:: false,
   sockets:: true,
   access:: {
     connect: ['*'],

@@ -37,7 +37,7 @@ local extraFiles(packages, row, package, original) =
     files(['substitute', path] + ['%s=%s' % [it, expand(row.fill[it])] for it in std.objectFields(row.fill)]);
 
   local source = [if 'inner' in row then '/tmp/' + expand(row.inner) else '/in/archive', '/build'] +
-                 if std.endsWith(file, '.whl') then [] else ['--strip', '1'];
+                 if std.endsWith(file, '.whl') || !std.get(release, 'hasTopDirectory', true) then [] else ['--strip', '1'];
   local strictSteps =
     [unpack(source + std.flatMap(function(it) ['--only', it.from], all))] +
     [files(['copy', '/build/' + it.from, '/out/' + it.to]) for it in all] +

@@ -8,6 +8,7 @@ local shell = { commands: 'busybox' };
 local pages(names, debian, hash) = { manFromDebian: { names: names, debian: debian, hash: 'sha256:' + hash } };
 local versioned = { fill: { '@VERSION@': '{version}' } };
 {
+  '7zz': { licenses: 'DOC/License.txt DOC/copying.txt' },
   awk: shell { licenses: 'LICENSE', man: 'awk.1' },
   bc: { licenses: 'COPYING COPYING.LIB', man: 'doc/bc.1' },
   black: wheel(),
@@ -69,6 +70,7 @@ local versioned = { fill: { '@VERSION@': '{version}' } };
   lg2: { licenses: 'COPYING COPYING.examples=examples/COPYING' },
   lz4: { licenses: 'LICENSE LICENSE.lib=lib/LICENSE programs/COPYING', man: 'programs/lz4.1' },
   m4: shell { licenses: 'COPYING', man: 'doc/m4.1' },
+  magick: { licenses: 'LICENSE NOTICE' },
   make: shell { licenses: 'COPYING' } +
         pages('make', 'make-dfsg/make_4.4.1-2_amd64.deb', '70a9709e665383b06068ccd423d62ea191b65355f318a25565dbf324b254cec6'),
   marked: { licenses: 'LICENSE', man: 'man/marked.1' },
@@ -86,6 +88,7 @@ local versioned = { fill: { '@VERSION@': '{version}' } };
   ngspice: { licenses: 'COPYING', man: 'man/man1/ngspice.1' },
   optipng: { licenses: 'LICENSE.txt', man: 'src/optipng/man/optipng.1' },
   patch: { licenses: 'COPYING', man: 'patch.1=patch.man' },
+  pdftotext: { licenses: 'COPYING COPYING3' },
   perl: shell { licenses: 'Artistic Copying' },
   prettier: { licenses: 'LICENSE' },
   pycodestyle: { licenses: '{wheel}.dist-info/LICENSE' },

@@ -12,6 +12,7 @@ function(assize, packages)
     homepage:: 'https://www.gnu.org/software/%s/' % project,
     updates:: 'debian:' + project,
     buildSystem:: 'make',
+    exceptions:: false,
     // Their own tests need modes, FIFOs and several users.
     checkPhase:: '',
   };

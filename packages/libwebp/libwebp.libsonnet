@@ -20,6 +20,7 @@ function(assize, packages)
   {
     libwebp: unix.library + release {
       name:: 'libwebp',
+      pkgConfig:: 'libwebpdemux libwebpmux',
       description:: 'Library that reads and writes WebP images',
       files:: ['src/*/*.c', 'sharpyuv/*.c'],
       // These files are empty on other processors.

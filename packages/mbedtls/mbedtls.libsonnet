@@ -3,6 +3,7 @@ function(assize, packages) packages.sh.library {
   local this = self,
   name:: 'mbedtls',
   buildSystem:: 'make',
+  exceptions:: false,
   version:: '3.6.7',
   description:: 'A library for TLS, certificates and cryptography',
   license:: 'Apache-2.0 OR GPL-2.0-or-later',

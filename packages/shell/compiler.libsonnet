@@ -42,17 +42,17 @@ function(assize, packages)
       make: assize.asTool(packages.sh.make),
       cc: assize.derivation({
         name: 'cc',
-        inputs: { files: packages.tools.files, driver: assize.source('compiler/cc.sh') },
+        inputs: { files: packages.tools.files, driver: assize.source('compiler/cc.sh'), runtime: assize.source('compiler/runtime.sh') },
         stdin: {
           settings: std.lines([
             '%s=%s' % [it, std.escapeStringBash(std.join('\n', this.settings[it]))]
             for it in std.objectFields(this.settings)
           ]),
         },
-        steps: [unix.files(['copy', '/in/driver', '/out/']), unix.files(['write', '--json-field', 'settings', '/out/settings'])] + [
+        steps: [unix.files(['copy', '/in/driver', '/in/runtime', '/out/']), unix.files(['write', '--json-field', 'settings', '/out/settings'])] + [
           unix.files(['link', '../driver', '/out/bin/' + it])
           for it in unix.words('ar c++ c99 cc clang clang++ cpp g++ gcc ld nm objdump ranlib size strip')
-        ],
+        ] + [unix.files(['link', '../runtime', '/out/bin/' + it]) for it in unix.words('iwasm wasm3 wasmedge wasmer wasmtime wazero')],
       }),
     },
   }

@@ -12,7 +12,7 @@ function(assize, packages)
       for it in libraries
       for version in [std.get(it, 'pkgConfigVersion', std.get(it, 'version', '0'))]
       for stem in [it.library[std.length('lib/lib'):std.length(it.library) - std.length('.a')]]
-      for name in std.set([stem, 'lib' + stem, std.get(it, 'pkgConfig', std.get(it, 'name', stem))])
+      for name in std.set([stem, 'lib' + stem] + packages.unix.words(std.get(it, 'pkgConfig', std.get(it, 'name', stem))))
     ]) + |||
       find /in/library* -name '*.pc' | while read -r file; do
         sed "s|/usr/local|$(echo "$file" | cut -d/ -f-3)|g" "$file" >"/out/${file##*/}"
@@ -43,7 +43,7 @@ function(assize, packages)
 
   local phases = packages.unix.words('prepare configure build check install finish');
 
-  // A package can have any fields, so only likely mistakes are refused: other spellings, and the names of Nix.
+  // The evaluator warns of any field that nothing reads. These are certain mistakes: other capitals, and the names of Nix.
   local meant = { [std.asciiLower(it)]: it for it in ['buildSystem', 'configureFlags', 'makeFlags'] + [it + 'Phase' for it in phases] } +
                 { [hook + it]: it + 'Phase' for it in phases for hook in ['pre', 'post'] } +
                 { buildinputs: 'dependencies', nativebuildinputs: 'inputs', docheck: 'checkPhase', postpatch: 'preparePhase' } +
@@ -64,7 +64,7 @@ function(assize, packages)
     sockets:: std.any([std.get(it, 'sockets', false) for it in this.dependencies]),
     local target = if this.sockets then packages.wasip2 else { compiler: {}, env: {}, finishPhase: '' },
     exceptions:: shell.compiler { dependencies:: libraries }.exceptions ||
-                 this.buildSystem != 'make' && assize.glob(patched, ['**/*.cc', '**/*.cpp', '**/*.cxx']) != [],
+                 assize.glob(patched, packages.unix.paths('**/*.%s', 'C c++ cc cpp cxx')) != [],
     compiler:: shell.compiler { dependencies:: libraries, flags:: this.flags, exceptions:: this.exceptions } + target.compiler,
     inputs:: {},
     env:: {},
@@ -136,6 +136,7 @@ function(assize, packages)
       name:: 'pkgconf',
       version:: '1.8.1',
       buildSystem:: 'make',
+      exceptions:: false,
       license:: 'ISC',
       archive:: {
         debian: 'pkgconf/pkgconf_1.8.1.orig.tar.xz',

@@ -96,11 +96,13 @@ build() {
     cmake) make -C _build --no-print-directory "$@" ;;
     meson) muon -C _build samu ;;
     *) make "$@" ;;
-  esac && return
-  if ! grep -q -e -fwasm-exceptions /in/cc/settings && find . -name '*.cc' -o -name '*.cpp' -o -name '*.cxx' | grep -q .; then
-    echo 'if the source uses "throw" or "try", set exceptions:: true' >&2
-  fi
-  exit 2
+  esac
+}
+
+# Autotest prints only totals. Under Automake's heading, the first failed test's log becomes a part of Assize's error.
+show_failed_group() {
+  log=$(find . -path '*.dir/[0-9]*/*.log' -exec grep -l ': FAILED' {} + | sort | head -n 1)
+  [ -z "$log" ] || { echo "FAIL: $log" | sed 'p; s/./=/g' && cat "$log"; }
 }
 
 check() {
@@ -112,12 +114,23 @@ check() {
   if [ -z "$target" ]; then
     echo 'no tests: the Makefile has neither the target "check" nor "test"'
   else
-    make VERBOSE=1 "$@" "$target" || { find_native ./*; exit 2; }
+    make VERBOSE=1 "$@" "$target" || { show_failed_group; find_native ./*; exit 2; }
   fi
 }
 
 install() {
-  mkdir -p /out/bin /out/include /out/lib /out/share/man/man1
+  mkdir -p /out/bin /out/include /out/lib /out/share/man/man1 /tmp/.install
+  # Programs take /usr/local for /out, but a symlink to it would lead nowhere.
+  cat >/tmp/.install/ln <<'END'
+#!/bin/sh
+for word; do
+  shift
+  case $word in /usr/local/*) word=/out${word#/usr/local} ;; esac
+  set -- "$@" "$word"
+done
+exec /bin/ln "$@"
+END
+  PATH=/tmp/.install:$PATH
   case $system in
     cmake) cmake --install _build ;;
     meson) muon -C _build install ;;

@@ -8,6 +8,7 @@ function(assize, packages)
   local autotool = sh.program {
     license:: 'GPL-3.0-or-later',
     buildSystem:: 'make',
+    exceptions:: false,
     inputs:: tools(interpreters),
     local prefix = '/in/' + self.name,
     configureFlags:: ['--prefix=' + prefix],
@@ -86,6 +87,7 @@ function(assize, packages)
         hash: 'sha256:9121f2521fb5037a87a922573b7fd886f0c4e7eb17696dd80901d810b9b56609',
       },
       buildSystem:: 'make',
+      exceptions:: false,
       dependencies:: [sh.pkgconf { library:: 'lib/libpkgconf.a', headers:: self }],
       // A first muon configures the real one.
       configurePhase:: |||

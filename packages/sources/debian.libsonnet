@@ -6,6 +6,11 @@ local copy(name, license) = { name: name, license: license };
 local gnulib = copy('gnulib', 'GPL-3.0-or-later');
 
 {
+  '7zip': {
+    debian: '7zip/7zip_25.01+dfsg-1~deb13u2.debian.tar.xz',
+    hash: 'sha256:f0b0e8cdec334aa500b83b4ceeb852637d001453c09c230b26405cee5b8b2c58',
+    skip: { 'it works only with the C libraries of GNU and Apple': ['0002-Use-getcwd-*'] },
+  },
   autoconf: {
     debian: 'autoconf/autoconf_2.72-3.1.debian.tar.xz',
     hash: 'sha256:4f235b135ef2d19b7f7b2831dac859ca42582599a817fd2d14e871f2e720eec9',
@@ -205,6 +210,10 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
     debian: 'harfbuzz/harfbuzz_10.2.0-1+deb13u1.debian.tar.xz',
     hash: 'sha256:7694792ba03256931cbd068b9100d5bcca1d63496434af3c30b56babddd01d90',
   },
+  imagemagick: {
+    debian: 'imagemagick/imagemagick_7.1.1.43+dfsg1-1+deb13u16.debian.tar.xz',
+    hash: 'sha256:d405908485aa1650fd0ac36fb5dd8d36b6b5748f1027602f5e8265031d5f240c',
+  },
   iverilog: {
     debian: 'iverilog/iverilog_12.0-2.debian.tar.xz',
     hash: 'sha256:9d79cfac3315268368a9ad4478bd38bb17ccfc3a8205e7e6e8d6a9598136394d',
@@ -221,6 +230,10 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
   lapack: {
     debian: 'lapack/lapack_3.12.1-6.debian.tar.xz',
     hash: 'sha256:2d9f26479f5d511f8e20632172a87b04e97e1ac06d0c0c0dbfb3356bb43cf575',
+  },
+  lcms2: {
+    debian: 'lcms2/lcms2_2.16-2+deb13u2.debian.tar.xz',
+    hash: 'sha256:bb72de5dc4164e1023a6d124c57789b6abee866d3b76c878d0771b86fb720de9',
   },
   less: {
     debian: 'less/less_668-1.debian.tar.xz',
@@ -380,6 +393,10 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
     debian: 'pkgconf/pkgconf_1.8.1-4.debian.tar.xz',
     hash: 'sha256:e56c56a5f40eb0d57bebcb79983a755e16cf1e1595a6fec7f02b20bd58baa734',
   },
+  poppler: {
+    debian: 'poppler/poppler_25.03.0-5+deb13u4.debian.tar.xz',
+    hash: 'sha256:2605b5d7e6ce17a307d067048386deedfc41fdac6f75f81ad76050f517fc0de4',
+  },
   prjtrellis: {
     debian: 'prjtrellis/prjtrellis_1.4-2.debian.tar.xz',
     hash: 'sha256:b078695c7c699612544058b549770b642f777331cb41949ca27225218c8fbc45',
@@ -427,6 +444,10 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
     debian: 'tar/tar_1.35+dfsg-3.1.debian.tar.xz',
     hash: 'sha256:0d0278034b82ed84dce04a461879b6e1871e4cb416a0ff04d3d35ff05fc30a53',
     component: { bundled: [gnulib] },
+  },
+  tiff: {
+    debian: 'tiff/tiff_4.7.0-3+deb13u3.debian.tar.xz',
+    hash: 'sha256:c0cbcb717e20a69964bfa7471cbb0137dd39a451434932972bc7fbcdb86345f8',
   },
   tree: {
     debian: 'tree/tree_2.2.1-1.debian.tar.xz',

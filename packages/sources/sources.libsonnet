@@ -112,7 +112,8 @@ function(assize, packages)
       local applied = ['/in/debian/patches/' + it.name for it in patches if it.reasons == []];
       local name = package.name + '-source';
       local archive = assize.fetch(package.archive);
-      local plain = tools.unpack({ name: name, archive: archive, strip: if inside == null then 1 else 2, only: only });
+      local strip = if get(package, 'hasTopDirectory', true) then 1 else 0;
+      local plain = tools.unpack({ name: name, archive: archive, strip: if inside == null then strip else strip + 1, only: only });
       // A patch can change any file, so `only` applies last.
       local top = if only == [] && inside == null then '/out' else '/build';
       local patched = assize.derivation({
@@ -120,7 +121,7 @@ function(assize, packages)
         inputs: { archive: archive, debian: directory(revision), files: tools.files, unpack: packages.stage0.unpack },
         stdin: { empty: '' },
         local select = files(['select', std.join('/', [top, inside]), '/out'] + if only == [] then ['**'] else only),
-        steps: [{ run: '/in/unpack', args: ['unpack', '/in/archive', top, '--strip', '1'] }] +
+        steps: [{ run: '/in/unpack', args: ['unpack', '/in/archive', top, '--strip', std.toString(strip)] }] +
                [files(['write', '--json-field', 'empty', top + '/' + it]) for it in get(seriesOf(revision), 'creates', [])] +
                [files(['patch', top] + applied)] + if top == '/out' then [] else [select],
       });

@@ -2,7 +2,7 @@
 function(assize, packages)
   local sh = packages.sh, words = packages.unix.words;
   local check(package, script) = sh.run({ name: package.name + '-check', inputs: { package: package }, script: script });
-  local program = sh.program { buildSystem:: 'make', dependencies:: [packages.ncurses], checkPhase:: '' };
+  local program = sh.program { buildSystem:: 'make', exceptions:: false, dependencies:: [packages.ncurses], checkPhase:: '' };
   {
     ncurses: sh.library {
       name:: 'ncurses',
@@ -16,6 +16,7 @@ function(assize, packages)
         hash: 'sha256:b37baafa436e7133bb12a185cb8f60e1599b1947e9f0181c76f3190acf28b6eb',
       },
       buildSystem:: 'make',
+      exceptions:: false,
       library:: 'lib/libncursesw.a',
       // A program has no access to the system's descriptions, so it contains these.
       terminals:: words(|||

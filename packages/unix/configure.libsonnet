@@ -7,6 +7,7 @@ function(assize, packages) function(name, archive, flags=[], header='config.h')
     // `configure` must find only the functions that a `unix.program` has.
     compiler+:: { cc+:: packages.frozen.layer { fullLibc:: false } },
     buildSystem:: 'make',
+    exceptions:: false,
     configureFlags:: flags,
     env:: { header: header },
     buildPhase:: |||

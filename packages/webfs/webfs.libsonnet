@@ -13,6 +13,7 @@ function(assize, packages) packages.sh.program {
   patches:: [assize.source('wasi.patch')],
 
   buildSystem:: 'make',
+  exceptions:: false,
   sockets:: true,
   access:: { listen: ['127.0.0.1:8000'], read: ['/etc/mime.types'], env: ['PWD'] },
   env:: { CFLAGS: '-O2' },
