@@ -11,6 +11,7 @@
 
 mod args;
 mod build_output;
+mod build_shell;
 mod commands;
 mod confirm;
 mod context;

@@ -61,6 +61,7 @@ export! {
     rival_versions from crate::machine::group;
     set_updates from crate;
     setup from crate::machine::project;
+    shell from crate::machine::build;
     shipped_files from crate::machine::inspect;
     subjects from crate::machine::inspect;
     summaries from crate::machine::votes;

@@ -539,7 +539,7 @@ impl Realiser {
                 result = placement.at_builders().await.and(result);
             }
             if result.is_err() {
-                failed::mark(builder.store(), &action);
+                failed::mark(builder.store(), &task.action);
             }
             observer.on_event(
                 &id,

@@ -1,5 +1,6 @@
 //! Turns errors into messages with causes, a hint and an exit code.
 
+mod cures;
 mod execution;
 mod exports;
 mod extra;

@@ -4,6 +4,7 @@ use std::{path::Path, process::ExitCode, sync::Arc};
 
 use node::{
     eval::{Evaluation, Mode},
+    internal::shell::{self, Moment},
     machine::{BuildOptions, RequestedOutput, label, requested_outputs},
     realise::Realised,
     shell::quote,
@@ -19,6 +20,7 @@ use store::Store;
 use crate::{
     args::{BuildArgs, ProjectArgs},
     build_output::{self, OutputArgs},
+    build_shell,
 };
 
 /// Build packages and print the hashes of their outputs
@@ -57,6 +59,15 @@ pub(crate) struct Build {
     /// Only show what is in the store and what would be built
     #[arg(long, conflicts_with_all = ["rebuild", "check", "output", "pin"])]
     dry_run: bool,
+
+    /// Open a shell inside the build: after its `failure`, at its `start`, or before a phase or a step
+    ///
+    /// The shell has the build's inputs, variables and tools. It can repeat steps and open your
+    /// editor, and it saves your changes to the source as a patch. No result is stored or signed.
+    #[arg(long, value_name = "WHEN", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "failure", value_parser = build_shell::parse_moment)]
+    #[arg(conflicts_with_all = ["all", "rebuild", "check", "dry_run", "output", "pin", "share", "keep_failed"])]
+    shell: Option<Moment>,
 }
 
 impl Build {
@@ -64,6 +75,9 @@ impl Build {
         let everything = [String::new()];
         let attributes =
             if self.attributes.is_empty() { &everything[..] } else { &self.attributes };
+        if let Some(moment) = &self.shell {
+            return self.open_shell(context, attributes, moment);
+        }
         let mode = if self.all { Mode::All } else { Mode::Build };
         let (root, evaluation) =
             context.call().evaluate_all(&self.project.get(), attributes, mode)?;
@@ -81,6 +95,24 @@ impl Build {
         let outputs = self.build(context, &store, &root, &evaluation)?;
         self.to.deliver(context, &store, &outputs)?;
         Ok(ExitCode::SUCCESS)
+    }
+
+    fn open_shell(
+        &self,
+        context: &Context,
+        attributes: &[String],
+        moment: &Moment,
+    ) -> Result<ExitCode, CliError> {
+        let ([attribute], false) = (attributes, context.json) else {
+            return Err(CliError::new(
+                Code::Usage,
+                "`--shell` takes one package, and prints no JSON",
+            )
+            .hint("write it as in `assize build NAME --shell=start`"));
+        };
+        let options = self.building.options();
+        let shell = shell::open(&context.call(), &self.project.get(), attribute, moment, &options)?;
+        build_shell::attend(context, &shell)
     }
 
     /// Builds the packages the requested number of times, and returns their outputs.

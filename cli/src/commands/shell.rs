@@ -30,7 +30,8 @@ use crate::{args::ProjectArgs, installation::InstallArgs};
 /// Start a shell with programs on its PATH, without installing them
 ///
 /// Asks for new commands and their access as `assize use` does. The programs have the same access as
-/// installed ones. The shell itself is not restricted.
+/// installed ones. The shell itself is not restricted. For a shell with the tools of a build, run
+/// `assize build --shell`.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize shell lua", "assize shell lua -- lua -v"))]
 pub(crate) struct Shell {

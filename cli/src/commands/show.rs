@@ -1,19 +1,26 @@
 //! `assize show`: shows an action and its outputs.
 
-use std::process::ExitCode;
+use std::{process::ExitCode, sync::Arc};
 
-use node::{eval::About, machine::ran_without_outputs};
-use protocol::action::Action;
+use node::{
+    eval::About,
+    internal::{failed_inputs, shell},
+    machine::{Target, ran_without_outputs},
+};
+use protocol::{action::Action, id::ActionId};
 use report::{
     Context,
     exit::{CliError, Code},
     output::{self, Style, bytes},
 };
 use serde_json::{Value, json};
+use store::{Store, internal::failed};
 
 use crate::args::ProjectArgs;
 
 /// Show an action: its inputs, its steps and its outputs
+///
+/// If an input of the build has failed, shows that input.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize show lua", "assize show lua --json"))]
 pub(crate) struct Show {
@@ -29,25 +36,14 @@ pub(crate) struct Show {
 impl Show {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let target = context.call().find_target(&store, &self.project.get(), &self.target)?;
+        let target = self.find(context, &store)?;
         let id = target.require_action()?;
         let realisation = store.realisation(&id)?;
-        let Some(action) = store.action(&id)?.or(target.voted) else {
-            let label = &target.label;
-            let (what, hint) = match ran_without_outputs(&store, &id)? {
-                true => (
-                    "was executed here, but has no outputs",
-                    "run `assize log` to see its log".into(),
-                ),
-                false if self.target.starts_with("act:") => (
-                    "is not in the store",
-                    format!("run `assize attest rebuild {id}` to execute it here"),
-                ),
-                false => ("has not been built yet", "run `assize build` to build it".into()),
-            };
-            return Err(
-                CliError::new(Code::NotFound, format!("`{label}` ({id}) {what}")).hint(hint)
-            );
+        let has_failed = realisation.is_none() && failed::is_marked(&store, &id);
+        let Some(action) =
+            store.action(&id)?.or(target.voted).or_else(|| failed::action(&store, &id))
+        else {
+            return Err(self.unknown_action(&target.label, &id, ran_without_outputs(&store, &id)?));
         };
         let outputs: Value = realisation.iter().flat_map(|built| &built.outputs).map(|(name, output)| {
             json!({ "name": name.as_str(), "nar": output.nar.to_string(), "size": output.size, "present": store.contains(&output.nar) })
@@ -62,6 +58,7 @@ impl Show {
                     "derivation": realisation.as_ref().and_then(|built| built.derivation).map(|derivation| derivation.to_string()),
                     "finished": realisation.as_ref().map(|built| built.finished),
                     "millis": realisation.as_ref().map(|built| built.duration.as_millis() as u64),
+                    "failed": has_failed,
                     "about": target.about,
                     "what": described,
                     "outputs": outputs,
@@ -91,7 +88,43 @@ impl Show {
             let took = output::duration(built.duration);
             output::say(&format!("  took {took}"))?;
         }
+        if has_failed {
+            output::say(&format!("  failed; `assize log {id}` shows why"))?;
+        }
         Ok(ExitCode::SUCCESS)
+    }
+
+    fn unknown_action(&self, label: &str, id: &ActionId, has_run: bool) -> CliError {
+        let (what, hint) = match has_run {
+            true => {
+                ("was executed here, but has no outputs", "run `assize log` to see its log".into())
+            }
+            false if self.target.starts_with("act:") => (
+                "is not in the store",
+                format!("run `assize attest rebuild {id}` to execute it here"),
+            ),
+            false => ("has not been built yet", "run `assize build` to build it".into()),
+        };
+        CliError::new(Code::NotFound, format!("`{label}` ({id}) {what}")).hint(hint)
+    }
+
+    /// Returns the target, or the failed input that keeps it from being built.
+    fn find(&self, context: &Context, store: &Arc<Store>) -> Result<Target, CliError> {
+        let (call, project) = (context.call(), self.project.get());
+        let target = call.find_target(store, &project, &self.target)?;
+        if target.action.is_none()
+            && let Some((name, action)) =
+                failed_inputs::inputs(&call, store, &project, &self.target)?.first()
+        {
+            context.tell(&format!("this is the input `{name}`, which has no result"));
+            return Ok(Target {
+                label: name.to_string(),
+                action: Some(*action),
+                about: About::default(),
+                ..target
+            });
+        }
+        Ok(target)
     }
 }
 
@@ -106,15 +139,12 @@ fn inputs(action: &Action) -> Vec<(String, String)> {
 
 fn steps(action: &Action) -> Vec<String> {
     let Action::Build(build) = action else { return Vec::new() };
-    build
-        .recipe
-        .steps
-        .iter()
-        .map(|step| {
-            let args: Vec<_> = step.args.iter().skip(1).map(String::as_str).collect();
-            format!("{} {}", step.run, args.join(" "))
-        })
-        .collect()
+    let steps = &build.recipe.steps;
+    let number = |position: usize| {
+        if steps.len() > 1 { format!("{}  ", position + 1) } else { String::new() }
+    };
+    let lines = steps.iter().map(|step| shell::describe(step).replace('\n', "\n            "));
+    lines.enumerate().map(|(position, line)| number(position) + &line).collect()
 }
 
 fn describe(action: &Action) -> Value {

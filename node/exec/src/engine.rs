@@ -28,8 +28,8 @@ impl Tier {
     /// Returns the process-wide engine, or an error message if it does not support this machine.
     pub fn engine(self) -> Result<&'static Engine, String> {
         type Lazy = LazyLock<Result<Engine, String>>;
-        static BASELINE: Lazy = LazyLock::new(|| new_engine(Tier::Baseline));
-        static OPTIMIZED: Lazy = LazyLock::new(|| new_engine(Tier::Optimized));
+        static BASELINE: Lazy = LazyLock::new(|| new_engine(config(Tier::Baseline)));
+        static OPTIMIZED: Lazy = LazyLock::new(|| new_engine(config(Tier::Optimized)));
         let engine = if self == Self::Baseline { &BASELINE } else { &OPTIMIZED };
         engine.as_ref().map_err(String::clone)
     }
@@ -52,8 +52,16 @@ const ADDRESS_SPACE_MIN: u64 = 128 << 30;
 
 const BASELINE_SUFFIX: &str = "-baseline.cwasm";
 
-fn new_engine(tier: Tier) -> Result<Engine, String> {
-    let mut config = config(tier);
+/// The engine for the programs that are made in a build's shell, where Ctrl-C must end an endless loop.
+static INTERRUPTIBLE: LazyLock<Result<Engine, String>> =
+    LazyLock::new(|| new_engine(config(Tier::Optimized).epoch_interruption(true).clone()));
+
+/// Ends the running instances of modules from [`compile_interruptible`].
+pub(crate) fn interrupt() {
+    INTERRUPTIBLE.iter().for_each(Engine::increment_epoch);
+}
+
+fn new_engine(mut config: Config) -> Result<Engine, String> {
     if platform::process::address_space_limit().is_some_and(|limit| limit < ADDRESS_SPACE_MIN) {
         // The code then checks each address, which is slower. Guests cannot observe the difference.
         config
@@ -143,9 +151,16 @@ pub(crate) fn refusal(error: &wasmtime::Error) -> Refused {
 
 /// Checks and compiles a module for use in this process.
 pub(crate) fn compile(wasm: &[u8]) -> Result<Module, Refused> {
+    compile_with(Tier::Optimized.engine(), wasm)
+}
+
+pub(crate) fn compile_interruptible(wasm: &[u8]) -> Result<Module, Refused> {
+    compile_with(INTERRUPTIBLE.as_ref().map_err(String::clone), wasm)
+}
+
+fn compile_with(engine: Result<&Engine, String>, wasm: &[u8]) -> Result<Module, Refused> {
     check(wasm)?;
-    Module::new(Tier::Optimized.engine().map_err(Refused::Invalid)?, wasm)
-        .map_err(|error| refusal(&error))
+    Module::new(engine.map_err(Refused::Invalid)?, wasm).map_err(|error| refusal(&error))
 }
 
 /// Checks a module or a component, and compiles it to machine code that another process can load.

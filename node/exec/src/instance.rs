@@ -63,6 +63,7 @@ impl Process {
     pub(super) fn run(self, module: &Module) -> (Self, End) {
         let mut store = Store::new(module.engine(), self);
         store.limiter(|process| &mut process.limiter);
+        store.set_epoch_deadline(1);
         let result = start(&mut store, module);
         let process = store.into_data();
         let end = result.map_or_else(|error| trap::end(error, &process.limiter), |()| End::Exit(0));
@@ -111,11 +112,12 @@ type Call<'c> = Caller<'c, Process>;
 
 /// Returns the linker of the module's engine. A script starts thousands of processes.
 fn linker(module: &Module) -> Result<&'static Linker<Process>> {
-    static LINKERS: [OnceLock<Linker<Process>>; 2] = [const { OnceLock::new() }; 2];
+    static LINKERS: [OnceLock<Linker<Process>>; 3] = [const { OnceLock::new() }; 3];
     let is_optimized = Tier::Optimized
         .engine()
         .is_ok_and(|optimized| wasmtime::Engine::same(optimized, module.engine()));
-    let known = &LINKERS[usize::from(is_optimized)];
+    let is_interruptible = module.engine().get_epoch_interruption();
+    let known = &LINKERS[if is_interruptible { 2 } else { usize::from(is_optimized) }];
     known.get().map_or_else(|| new_linker(module).map(|new| known.get_or_init(|| new)), Ok)
 }
 

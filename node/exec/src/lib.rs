@@ -17,6 +17,7 @@ mod aot;
 mod engine;
 mod estimate;
 mod executor;
+mod failed_test;
 mod files;
 mod frames;
 mod instance;
@@ -30,6 +31,7 @@ mod optimizer;
 mod probe;
 mod programs;
 pub mod remote;
+mod shell;
 mod supervisor;
 mod trap;
 mod worker;
@@ -322,24 +324,10 @@ impl Builder {
         scratch: &Path,
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<Done, BuildError> {
-        let action = Action::Build(build.clone());
-        let id = action.id();
-        let mut inputs = BTreeMap::new();
-        for (name, hash) in &build.inputs {
-            let checked = self.store.check_nar(hash);
-            checked.map_err(|source| BuildError::Input { input: name.clone(), source })?;
-            inputs.insert(name.to_string(), self.store.nar_path(hash));
-        }
+        let id = Action::Build(build.clone()).id();
         let mut time_left = TimeLeft::new(options.limits.seconds);
-        let job = Job {
-            action: action.to_bytes(),
-            inputs,
-            modules: self.compile(build, options.limits, &mut time_left, progress).await?,
-            limits: options.limits,
-            scratch: scratch.to_owned(),
-            keep_failed: options.keep_failed.is_some(),
-            tracing,
-        };
+        let job = self.job(build, options.limits, scratch, &mut time_left, progress).await?;
+        let job = Job { keep_failed: options.keep_failed.is_some(), tracing, ..job };
         let mut log = Log::new(self.store.create_log(&id).map_err(io("create the log"))?);
         let steps = build.recipe.steps.len();
         let seconds = options.limits.seconds;
@@ -361,6 +349,32 @@ impl Builder {
             }
             Err(WorkerExit::Error(error)) => Err(error),
         }
+    }
+
+    /// Checks the inputs of an action, and compiles its modules.
+    async fn job(
+        &self,
+        build: &BuildAction,
+        limits: Limits,
+        scratch: &Path,
+        time_left: &mut TimeLeft,
+        progress: &(dyn Fn(Progress<'_>) + Send + Sync),
+    ) -> Result<Job, BuildError> {
+        let mut inputs = BTreeMap::new();
+        for (name, hash) in &build.inputs {
+            let checked = self.store.check_nar(hash);
+            checked.map_err(|source| BuildError::Input { input: name.clone(), source })?;
+            inputs.insert(name.to_string(), self.store.nar_path(hash));
+        }
+        Ok(Job {
+            action: Action::Build(build.clone()).to_bytes(),
+            inputs,
+            modules: self.compile(build, limits, time_left, progress).await?,
+            limits,
+            scratch: scratch.to_owned(),
+            keep_failed: false,
+            tracing: None,
+        })
     }
 
     /// Compiles each step's module if it comes from an input, and subtracts the elapsed time from
@@ -468,6 +482,8 @@ fn unused(path: &Path) -> PathBuf {
 /// Unpacks the files of a failed build into `to`.
 fn keep(scratch: &Path, to: &Path) -> io::Result<PathBuf> {
     fs::create_dir_all(to)?;
+    // The directory is often inside the source, which leaves out what Git ignores.
+    fs::write(to.join(".gitignore"), "*\n")?;
     for entry in fs::read_dir(scratch)? {
         let path = entry?.path();
         let name = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();

@@ -8,6 +8,7 @@ use std::{
 
 use sandbox::{
     execution::{LoadError, read_module},
+    module::spawns,
     vfs::{Id, Vfs},
 };
 use wasmtime::Module;
@@ -30,6 +31,7 @@ pub(super) struct Loader {
     loaded: Mutex<HashMap<Id, Module>>,
     /// The other modules. The most recently used one comes last.
     kept: Mutex<VecDeque<Kept>>,
+    is_interruptible: bool,
 }
 
 /// A module that the worker itself has compiled.
@@ -47,7 +49,17 @@ impl Loader {
             let (id, _) = read_module(vfs, path).ok()?;
             Some((id, code.clone()))
         });
-        Self { compiled: compiled.collect(), loaded: Mutex::default(), kept: Mutex::default() }
+        Self {
+            compiled: compiled.collect(),
+            loaded: Mutex::default(),
+            kept: Mutex::default(),
+            is_interruptible: false,
+        }
+    }
+
+    /// Lets [`engine::interrupt`] end the programs that this loader compiles.
+    pub(super) fn interruptible(self) -> Self {
+        Self { is_interruptible: true, ..self }
     }
 
     /// Returns the module at an absolute path, from no compiler below `lowest`.
@@ -56,7 +68,7 @@ impl Loader {
         let is_usable =
             |code: &&PathBuf| lowest == Tier::Baseline || Tier::from_path(code) == lowest;
         let Some(code) = self.compiled.get(&id).filter(is_usable) else {
-            return self.compile(&wasm);
+            return self.compile(&wasm, lowest);
         };
         let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(module) = loaded.get(&id) {
@@ -67,12 +79,16 @@ impl Loader {
     }
 
     /// The content identifies a module, because the build may write another one to the same file.
-    fn compile(&self, wasm: &[u8]) -> Result<Module, LoadError> {
+    fn compile(&self, wasm: &[u8], lowest: Tier) -> Result<Module, LoadError> {
         let hash = blake3::hash(wasm);
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let position = kept.iter().position(|entry| entry.hash == hash);
         let module = match position.and_then(|at| kept.remove(at)) {
             Some(entry) => entry.module,
+            // A program and its plugins must share an engine.
+            None if self.is_interruptible && lowest == Tier::Baseline && !spawns(wasm) => {
+                engine::compile_interruptible(wasm)?
+            }
             None => engine::compile(wasm)?,
         };
         while kept.len() >= KEPT_MAX
@@ -97,7 +113,7 @@ mod tests {
         let compile = |pages: usize| {
             let text =
                 format!(r#"(module (memory (export "memory") {pages}) (func (export "_start")))"#);
-            loader.compile(&wat::parse_str(text).unwrap()).unwrap()
+            loader.compile(&wat::parse_str(text).unwrap(), Tier::Baseline).unwrap()
         };
         let [used, unused] = [0, 1].map(compile);
         for pages in 2..=KEPT_MAX {

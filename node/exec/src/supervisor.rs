@@ -15,6 +15,7 @@ use tokio::{
 
 use super::{
     BuildError, Failure, Progress,
+    failed_test::Finder,
     frames::{self, FrameError},
     io,
     job::{Answer, Frame, Job},
@@ -106,6 +107,7 @@ async fn listen(
             }
             Some((Frame::Step, bytes)) => {
                 timeout = Duration::MAX;
+                log.failed_test = Finder::default();
                 step = serde_json::from_slice(&bytes)
                     .map_err(|error| BuildError::Communication(error.into()))?;
                 progress(Progress::Step { step, total: steps });
@@ -136,11 +138,12 @@ pub struct Log {
     tail: Vec<u8>,
     /// The content of the last [`Frame::Place`].
     place: Vec<u8>,
+    failed_test: Finder,
 }
 
 impl Log {
     pub fn new(file: fs::File) -> Self {
-        Self { file, tail: Vec::new(), place: Vec::new() }
+        Self { file, tail: Vec::new(), place: Vec::new(), failed_test: Finder::default() }
     }
 
     /// Ends the log of a build that is stopped with the commands that were running.
@@ -153,6 +156,7 @@ impl Log {
 
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), BuildError> {
         io::Write::write_all(&mut self.file, bytes).map_err(io("write the log"))?;
+        self.failed_test.append(bytes);
         self.tail.extend_from_slice(bytes);
         if self.tail.len() > 2 * TAIL_BYTES_MAX {
             self.tail.drain(..self.tail.len() - TAIL_BYTES_MAX);
@@ -160,11 +164,11 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the last lines of the log.
+    /// Returns the last lines of the log, after the output of the first failed test.
     pub fn tail(&self) -> String {
         let text =
             String::from_utf8_lossy(&self.tail[self.tail.len().saturating_sub(TAIL_BYTES_MAX)..]);
         let lines: Vec<_> = text.lines().collect();
-        lines[lines.len().saturating_sub(TAIL_LINES_MAX)..].join("\n")
+        self.failed_test.prepend_to(lines[lines.len().saturating_sub(TAIL_LINES_MAX)..].join("\n"))
     }
 }

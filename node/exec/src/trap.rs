@@ -8,9 +8,12 @@ use super::limits::Limiter;
 /// Maximum number of WebAssembly frames in a backtrace.
 const BACKTRACE_FRAMES_MAX: usize = 32;
 
+const SIGINT: u8 = 2;
+
 pub(crate) fn end(error: wasmtime::Error, limiter: &Limiter) -> End {
     error.downcast().unwrap_or_else(|error| match limiter.failed_allocation(&error) {
         Some(abort) => End::Abort(abort),
+        None if error.downcast_ref() == Some(&Trap::Interrupt) => End::Signal(SIGINT),
         None => End::Trap {
             trap: trap_message(&error),
             backtrace: error.downcast_ref().map(backtrace_frames).unwrap_or_default(),

@@ -10,13 +10,13 @@
 use std::{
     fs::File,
     io::{self, Read as _, Write as _},
-    path::Path,
+    path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
 };
 
 use platform::{confine, priority, process};
-use protocol::action::Action;
+use protocol::action::{Action, BuildAction};
 use sandbox::{
     errno::Abort,
     execution::{self, Engine, LoadError},
@@ -33,7 +33,7 @@ use super::{
     files::{self, Scratch},
     instance::Process,
     job::{Answer, Done, Frame, Job, Usage, send},
-    limits::Limiter,
+    limits::{Limiter, Limits},
     loader::Loader,
 };
 
@@ -50,15 +50,10 @@ pub fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     let Ok(job) = serde_json::from_slice::<Job>(&text) else { return ExitCode::FAILURE };
-    process::limit_self(job.limits.process_memory());
-    process::raise_descriptors();
-    let readable = job.inputs.values().chain(job.modules.values());
-    if let Err(error) = confine::confine_and_verify(readable.map(AsRef::as_ref), Some(&job.scratch))
-    {
-        return answer(&Answer::Failed(Failure::Setup(error)));
+    if let Err(failure) = confine_to(&job, []) {
+        return answer(&Answer::Failed(*failure));
     }
-    let thread = std::thread::Builder::new().name("guest".into()).stack_size(THREAD_STACK_BYTES);
-    let thread = match thread.spawn(move || build(&job)) {
+    let thread = match guest_thread().spawn(move || build(&job)) {
         Ok(thread) => thread,
         Err(error) => return answer(&Answer::Failed(Failure::Setup(error.to_string()))),
     };
@@ -67,6 +62,23 @@ pub fn main() -> ExitCode {
         Ok(done) => Answer::Built(done),
         Err(failure) => Answer::Failed(*failure),
     })
+}
+
+/// Applies the limits of a job, and gives up all files except its own and the `further` ones.
+pub(crate) fn confine_to<'j>(
+    job: &'j Job,
+    further: impl IntoIterator<Item = &'j PathBuf>,
+) -> Result<()> {
+    process::limit_self(job.limits.process_memory());
+    process::raise_descriptors();
+    let readable = job.inputs.values().chain(job.modules.values()).chain(further);
+    confine::confine_and_verify(readable.map(AsRef::as_ref), Some(&job.scratch))
+        .map(drop)
+        .map_err(setup)
+}
+
+pub(crate) fn guest_thread() -> std::thread::Builder {
+    std::thread::Builder::new().name("guest".into()).stack_size(THREAD_STACK_BYTES)
 }
 
 /// Sends the final frame and returns the process exit code.
@@ -78,32 +90,34 @@ fn answer(answer: &impl serde::Serialize) -> ExitCode {
     }
 }
 
-type Result<T, E = Box<Failure>> = std::result::Result<T, E>;
+pub(crate) type Result<T, E = Box<Failure>> = std::result::Result<T, E>;
 
-fn setup(error: impl std::fmt::Display) -> Box<Failure> {
+pub(crate) fn setup(error: impl std::fmt::Display) -> Box<Failure> {
     Box::new(Failure::Setup(error.to_string()))
 }
 
-fn build(job: &Job) -> Result<Done> {
-    let action = match Action::from_bytes(&job.action) {
-        Ok(action @ Action::Build(_)) => action,
-        Ok(Action::Fetch(_)) => return Err(setup("the action is a fetch, not a build")),
-        Err(error) => return Err(setup(error)),
-    };
+/// Creates the state in which the first step of a job begins.
+pub(crate) fn prepare(job: &Job, log: Box<dyn wasi::Log + Send>) -> Result<(BuildAction, World)> {
+    let action = Action::from_bytes(&job.action).map_err(setup)?;
     let id = action.id();
-    let Action::Build(build) = &action else {
+    let Action::Build(build) = action else {
         return Err(setup("the action is a fetch, not a build"));
     };
     let quota = Quota { bytes: job.limits.disk, files: job.limits.files };
     let disk = Box::new(Scratch(job.scratch.clone()));
-    let vfs = execution::mount(build, quota, Some(disk), |name| {
+    let vfs = execution::mount(&build, quota, Some(disk), |name| {
         let missing = || setup(format!("no archive for input `{name}`"));
         files::open_archive(job.inputs.get(name.as_str()).ok_or_else(missing)?).map_err(setup)
     })?;
-    let log = Box::new(Pipe { left: job.limits.log, limit: job.limits.log });
-    let world = World::new(vfs, log, &id, Recorder::new(&id, job.tracing));
-    let loader = Arc::new(Loader::new(&world.vfs, &job.modules));
-    let mut engine = Wasmtime { loader, memory_limit: job.limits.memory, memory_peak: 0 };
+    Ok((build, World::new(vfs, log, &id, Recorder::new(&id, job.tracing))))
+}
+
+fn build(job: &Job) -> Result<Done> {
+    let (ref build, world) =
+        prepare(job, Box::new(Pipe { left: job.limits.log, limit: job.limits.log }))?;
+    let announce =
+        |step: usize| _ = send(&mut io::stdout(), Frame::Step, step.to_string().as_bytes());
+    let mut engine = Wasmtime::new(Loader::new(&world.vfs, &job.modules), job.limits, announce);
     let (World { vfs, recorder, .. }, result) = execution::execute(build, world, &mut engine);
     let transcript = *recorder.finish().as_bytes();
     write_trace(recorder, &job.scratch).map_err(setup)?;
@@ -177,17 +191,24 @@ impl wasi::Log for Pipe {
 }
 
 /// Wasmtime, as the engine of one build.
-struct Wasmtime {
+pub(crate) struct Wasmtime {
     loader: Arc<Loader>,
     memory_limit: u64,
     memory_peak: u64,
+    announce_step: fn(usize),
+}
+
+impl Wasmtime {
+    pub(crate) fn new(loader: Loader, limits: Limits, announce_step: fn(usize)) -> Self {
+        Self { loader: loader.into(), memory_limit: limits.memory, memory_peak: 0, announce_step }
+    }
 }
 
 impl Engine for Wasmtime {
     type Module = Module;
 
     fn begin(&mut self, step: usize) {
-        let _ = send(&mut io::stdout(), Frame::Step, step.to_string().as_bytes());
+        (self.announce_step)(step);
     }
 
     fn load(&mut self, vfs: &Vfs, path: &str) -> Result<Module, LoadError> {

@@ -57,6 +57,8 @@ const RIGHT_WRITE: u64 = 1 << 6;
 const RIGHTS: u64 = (1 << 30) - 1;
 const RIGHTS_OF_LOG: u64 = RIGHT_WRITE | 1 << 21 | 1 << 27;
 
+const SIGINT: u8 = 2;
+
 const FLAG_APPEND: u16 = 1;
 const FLAGS: u16 = 0b1_1111;
 
@@ -93,6 +95,12 @@ pub trait Log {
     /// Receives the seconds after which the running command expects an alarm, or 0.
     #[doc(hidden)]
     fn set_alarm(&mut self, _seconds: u32) {}
+
+    /// Returns `true` if a person wants a process at this depth to end. Builds have no such person.
+    #[doc(hidden)]
+    fn interrupts(&self, _ancestors: usize) -> bool {
+        false
+    }
 }
 
 /// A person's input, and the real time. Builds have no terminal.
@@ -102,6 +110,16 @@ pub trait Terminal {
     /// Returns the nanoseconds since the Unix epoch.
     fn now(&self) -> u64;
     fn sleep(&mut self, nanoseconds: u64);
+
+    /// Returns `true` if programs take it for the log of a build, and behave as they do there.
+    #[doc(hidden)]
+    fn is_disguised(&self) -> bool {
+        false
+    }
+
+    /// Gets the files while a process at this depth waits for input.
+    #[doc(hidden)]
+    fn before_read(&mut self, _vfs: &mut Vfs, _now: u64, _ancestors: usize) {}
 }
 
 #[derive(Clone)]
@@ -195,6 +213,15 @@ impl World {
         let real =
             self.terminal.as_ref().map_or(0, |terminal| terminal.now().saturating_sub(EPOCH));
         self.elapsed = (self.elapsed + TICK).max(real).min(CLOCK_MAX);
+    }
+
+    fn read_terminal(&mut self, len: u32, ancestors: usize) -> Vec<u8> {
+        // A file that the person changes meanwhile must be newer than all others.
+        self.tick();
+        let now = self.now();
+        let Some(terminal) = &mut self.terminal else { return Vec::new() };
+        terminal.before_read(&mut self.vfs, now, ancestors);
+        terminal.read(len)
     }
 
     /// Returns a state that stands in for one that a child process is using.
@@ -408,11 +435,11 @@ impl Guest {
         Ok(fd as u32)
     }
 
-    /// Returns the terminal if `fd` reads from it.
-    fn terminal(&mut self, fd: u32) -> Option<&mut Box<dyn Terminal + Send>> {
-        let Descriptor { target, rights, .. } = self.descriptor(fd).ok()?;
-        let is_input = matches!(target, Target::Log) && *rights & RIGHT_READ != 0;
-        self.world.terminal.as_mut().filter(|_| is_input)
+    fn reads_terminal(&mut self, fd: u32) -> bool {
+        let Ok(Descriptor { target: Target::Log, rights, .. }) = self.descriptor(fd) else {
+            return false;
+        };
+        *rights & RIGHT_READ != 0 && self.world.terminal.is_some()
     }
 
     fn read_clock(&mut self, clock: u32) -> Result<u64, Errno> {
@@ -465,6 +492,9 @@ impl Guest {
         arguments: &[u64],
         call: &dyn Fn(&mut Self, &mut Mem<'_>) -> Result<(), Fault>,
     ) -> Result<u32, End> {
+        if self.world.log.interrupts(self.ancestors) {
+            return Err(End::Signal(SIGINT));
+        }
         let mut mem = Mem::new(memory);
         let (errno, regions) = match call(self, &mut mem) {
             Ok(()) => (0, mem.regions()),

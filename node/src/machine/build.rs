@@ -10,6 +10,7 @@ mod peer_builds;
 pub(crate) mod prepared_tools;
 pub(crate) mod remote_builders;
 pub(crate) mod reproducing;
+pub(crate) mod shell;
 pub(crate) mod supply;
 pub(crate) mod supply_checks;
 pub(crate) mod unpacking;

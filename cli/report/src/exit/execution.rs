@@ -8,7 +8,7 @@ use node::{
 };
 use store::GetError;
 
-use crate::exit::{CliError, Code};
+use crate::exit::{CliError, Code, cures::cure};
 
 /// Maximum length of a log line in the error message of a failed build, in characters.
 const LOG_LINE_CHARS_MAX: usize = 240;
@@ -54,8 +54,9 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
                 );
             }
             error.hint = Some(match build {
-                BuildError::Failed { tail, .. } if let Some(cure) = cure(tail) => {
-                    format!("{cure}; `assize log {}` shows the full log", failed.action)
+                BuildError::Failed { tail, kept, .. } if let Some(cure) = cure(tail) => {
+                    let kept = kept.as_ref().map(|kept| format!(", and the files are in `{}`", kept.display()));
+                    format!("{cure}; `assize log {}` shows the full log{}", failed.action, kept.unwrap_or_default())
                 }
                 BuildError::Failed { kept: Some(kept), .. } => {
                     format!(
@@ -65,7 +66,7 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
                     )
                 }
                 BuildError::Failed { .. } => format!(
-                    "run `assize log {}` for the full log, or build with `--keep-failed` to keep the files",
+                    "run `assize log {}` for the full log, or build with `--shell` to look inside, or with `--keep-failed` to keep the files",
                     failed.action
                 ),
                 BuildError::Input { source: GetError::Damaged { .. }, .. } => {
@@ -81,14 +82,6 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
         _ => {}
     }
     error
-}
-
-/// Returns the remedy for a known symptom in the end of a log.
-fn cure(tail: &str) -> Option<&'static str> {
-    let needs_threads = ["failed to spawn thread", "os_pipe", "Failed to create pipe"];
-    needs_threads.iter().any(|symptom| tail.contains(symptom)).then_some(
-        "builds have no threads; if a build script uses the crate `cc`, run `cargo update cc`",
-    )
 }
 
 pub(super) fn not_deterministic(action: &protocol::id::ActionId) -> String {

@@ -34,6 +34,11 @@ impl From<&ExtraError> for CliError {
                 Instead::Later(time) => format!("your group's next set has it; run the command again after {}", output::time(*time)),
                 Instead::Newer => "your group's current set has it; run `assize use --update` first".into(),
             })),
+            ExtraError::NoStep { phases, count, .. } => with(Code::NotFound).hint(format!(
+                "write `start`, `failure`, {}or a number up to {count}",
+                String::from_iter(phases.iter().map(|phase| format!("`{phase}`, ")))
+            )),
+            ExtraError::NoSteps(_) => with(Code::Usage).hint("name the package that uses it"),
             ExtraError::NoProject => with(Code::NotFound).hint(
                 "run `assize init`, or name a project with `-f PATH`; `assize upgrade` renews installed programs, and `assize use --update` pinned tools",
             ),

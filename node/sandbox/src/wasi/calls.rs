@@ -102,7 +102,9 @@ pub(super) fn fd_fdstat_get(g: &mut Guest, m: &mut Mem<'_>, fd: u32, to: u32) ->
     let file_type = match target {
         // The log is not reported as a character device, because programs would mistake it for a
         // terminal.
-        Target::Log if g.world.terminal.is_none() => FileType::Unknown,
+        Target::Log if g.world.terminal.as_ref().is_none_or(|terminal| terminal.is_disguised()) => {
+            FileType::Unknown
+        }
         Target::Log => FileType::Device,
         Target::Pipe(_) => FileType::Unknown,
         Target::Node { id, .. } => g.world.vfs.file_type(id),
@@ -303,11 +305,11 @@ pub(super) fn fd_read(
         let done = pipe.read(g, |g, at| read(g, m, pipe.file, vectors, count, at))?;
         return Ok(m.put_u32(to, done)?);
     }
-    if let Some(terminal) = g.terminal(fd) {
+    if g.reads_terminal(fd) {
         let mut buffers = (0..count.min(IO_VECTORS_MAX)).map(|n| m.vector(vectors, n));
         let first = buffers.find(|buffer| !matches!(buffer, Ok((_, 0))));
         let Some((at, len)) = first.transpose()? else { return Ok(m.put_u32(to, 0)?) };
-        let input = terminal.read(len);
+        let input = g.world.read_terminal(len, g.ancestors);
         m.put(at, &input)?;
         return Ok(m.put_u32(to, input.len() as u32)?);
     }
@@ -757,7 +759,7 @@ fn wait(g: &mut Guest, m: &Mem<'_>, at: u32) -> Result<Wait, Errno> {
                 _ => Wait::Error(Errno::Inval),
             });
         }
-        READ if g.terminal(m.u32(at + 16)?).is_some() => Ok(1),
+        READ if g.reads_terminal(m.u32(at + 16)?) => Ok(1),
         READ if let Ok(Some(pipe)) = g.pipe(m.u32(at + 16)?, RIGHT_READ) => Ok(pipe.unread(g)),
         READ => match g.file(m.u32(at + 16)?, RIGHT_READ) {
             Ok((id, offset)) => Ok(g.world.vfs.len(id).saturating_sub(offset)),

@@ -12,6 +12,10 @@ pub enum ExtraError {
     NoPackage { name: String, instead: Instead },
     #[error("this command changes a project, and the current directory has none")]
     NoProject,
+    #[error("the build has no step `{}`", escape_line(.name))]
+    NoStep { name: String, phases: Vec<String>, count: usize },
+    #[error("`{0}` is a download, which has no steps")]
+    NoSteps(String),
     #[error(
         "nothing was built, because the mirror {0} may have the result, and cannot be read now"
     )]

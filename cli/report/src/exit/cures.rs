@@ -1,0 +1,136 @@
+//! The remedies for known symptoms in the end of a failed build's log.
+
+use std::collections::BTreeMap;
+
+/// The headers, linker options and further names of each library in the built-in set.
+const LIBRARIES: &str = include_str!("../../../../packages/provides.json");
+
+/// The packages that build scripts commonly run, under the same names.
+const TOOLS: &str =
+    "bc bzip2 file gperf m4 nasm patch perl python ruby tar unzip xsltproc xz yacc zip zstd";
+
+/// The words with which compilers, linkers, pkg-config and build systems report something missing.
+const SIGNS_OF_ABSENCE: [&str; 9] = [
+    "not found",
+    "not be found",
+    "not find",
+    "can't find",
+    "unable to find",
+    "no package",
+    "configure: error",
+    "is missing",
+    "is required",
+];
+
+/// The beginning of the lines in which CMake mentions what is optional.
+const CMAKE_STATUS: &str = "-- ";
+
+const SIGNS_OF_THREADS: [&str; 3] = ["failed to spawn thread", "os_pipe", "Failed to create pipe"];
+
+pub(super) fn cure(tail: &str) -> Option<String> {
+    if SIGNS_OF_THREADS.iter().any(|symptom| tail.contains(symptom)) {
+        return Some(
+            "builds have no threads; if a build script uses the crate `cc`, run `cargo update cc`"
+                .into(),
+        );
+    }
+    let tail = tail.to_lowercase();
+    let lines = Vec::from_iter(tail.lines());
+    (0..lines.len()).rev().find_map(|position| {
+        let line = lines[position];
+        // Most of Autoconf's checks may fail. Only the one before its error has been needed.
+        let next = lines.get(position + 1).unwrap_or(&"");
+        let is_absent = line.ends_with("... no") && next.starts_with("configure: error")
+            || !line.starts_with(CMAKE_STATUS)
+                && SIGNS_OF_ABSENCE.iter().any(|sign| line.contains(sign));
+        match missing_command(line) {
+            Some(command) => tool(command),
+            None => library(line).filter(|_| is_absent),
+        }
+    })
+}
+
+/// Returns the command in a complaint of the shell or of make.
+fn missing_command(line: &str) -> Option<&str> {
+    let from_make =
+        line.strip_suffix(": no such file or directory").filter(|_| line.starts_with("make"));
+    line.strip_suffix(": not found").or(from_make)?.rsplit([' ', '/']).next()
+}
+
+fn tool(command: &str) -> Option<String> {
+    let inputs = match command {
+        "bison" | "flex" => "packages.sh.generators".into(),
+        _ => TOOLS
+            .split(' ')
+            .find(|tool| *tool == command)
+            .map(|tool| format!("{{ {tool}: packages.{tool} }}"))?,
+    };
+    Some(format!("the build lacks `{command}`; add `inputs+:: {inputs}` to the package"))
+}
+
+fn library(line: &str) -> Option<String> {
+    let libraries: BTreeMap<&str, &str> =
+        serde_json::from_str(LIBRARIES).expect("a test parses the table");
+    // A compiler's message begins with the path of the project's own file.
+    let message = line.split_once("error: ").map_or(line, |(_, message)| message);
+    let is_separator =
+        |character: char| !character.is_alphanumeric() && !"-_./".contains(character);
+    let mut words = message.split(is_separator).map(|word| word.trim_end_matches('.'));
+    words.find_map(|word| {
+        let is_meant = |name: &str| name == word || name.ends_with('/') && word.starts_with(name);
+        let (package, _) = libraries
+            .iter()
+            .find(|(package, names)| is_meant(package) || names.split(' ').any(is_meant))?;
+        Some(format!("`packages.{package}` has `{word}`; add it to the package's `dependencies`"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_build_system_gets_the_missing_package() {
+        for (tail, package) in [
+            ("webp/a.c:1:10: fatal error: 'zlib.h' file not found\nmake: *** Error 1", "zlib"),
+            ("a.c:1:10: fatal error: 'libxml/parser.h' file not found", "libxml2"),
+            ("wasm-ld: error: unable to find library -lbz2", "libbz2"),
+            (
+                "checking for png.h... no\nchecking for x in -lgmp... no\nconfigure: error: stop",
+                "libgmp",
+            ),
+            ("Package 'libpcre2-8', required by 'virtual:world', not found", "pcre2"),
+            ("  Could NOT find JPEG (missing: JPEG_LIBRARY JPEG_INCLUDE_DIR)", "libjpeg"),
+            ("/bin/sh: bzip2: not found", "bzip2"),
+            ("make[1]: perl: No such file or directory", "perl"),
+            ("./gen: line 3: bison: not found", "sh.generators"),
+        ] {
+            assert!(cure(tail).unwrap().contains(&format!("packages.{package}")), "{tail}");
+        }
+    }
+
+    #[test]
+    fn mere_mention_gets_no_cure() {
+        for tail in [
+            "cc -Wno-missing-braces a.c -lz",
+            "-- Could NOT find PNG",
+            "checking for zlib.h... no\nerror",
+            "error: 'own/png.h' file not found",
+        ] {
+            assert_eq!(cure(tail), None, "{tail}");
+        }
+    }
+
+    #[test]
+    fn tables_agree_with_catalogue() {
+        let libraries: BTreeMap<&str, &str> = serde_json::from_str(LIBRARIES).unwrap();
+        let catalogue = include_str!("../../../../docs/catalogue.md");
+        for package in libraries.keys().copied().chain(TOOLS.split(' ')) {
+            let package = package.split('.').next().unwrap();
+            assert!(catalogue.contains(&format!("| [`{package}`]")), "{package}");
+        }
+        for row in catalogue.lines().filter(|row| row.contains("| Library ")) {
+            assert!(libraries.contains_key(row.split('`').nth(1).unwrap()), "{row}");
+        }
+    }
+}

@@ -1,0 +1,125 @@
+# shellcheck shell=bash disable=SC2154
+# The commands of a build's shell. The worker puts these before this text:
+#   _name   the name of the build
+#   _state  the directory of the files below
+#   _tree   the writable copy of the source, whose original is /in/.src
+#   _step_1, _step_2 and so on, the phases, and steps
+#
+# The patch must not have the changes of the steps, which would then be made twice. The directory `a` therefore follows
+# the steps, except for the files in the list `edited`. `b` is a symlink to the tree.
+
+unset ENV
+set -- ''
+# shellcheck source=/dev/null
+. /usr/setup.sh
+trap - ERR EXIT
+set +eEu +o pipefail
+exec 9<&0
+
+help() {
+  echo 'steps              list the steps of the build'
+  echo 'step NUMBER...     run steps; a phase also runs by its name, such as buildPhase'
+  echo 'edit FILE...       open files in your own editor'
+  echo 'changes [FILE]...  show and save the patch with your changes, and add new files to it'
+  echo 'exit               save the patch, and discard everything else'
+}
+
+cd() {
+  command cd "$@" || return
+  PS1="[$_name $PWD]\$ "
+  printf %s "$PWD" >"$_state/directory"
+}
+
+# usage: _ask REQUEST
+# The worker answers at the next read from the terminal. That also ends an interruption.
+_ask() {
+  local answer
+  printf %s "$1" >"$_state/request" && read -r answer <&9 || return
+  [ -z "$answer" ] || { echo "$answer" >&2 && return 1; }
+}
+
+# Lists the files of the source that are changed or gone.
+_differing() { _ask compare && /bin/cat "$_state/differing"; }
+
+_follow_steps() {
+  local PATH=/bin file
+  _differing >/dev/null
+  while IFS= read -r file; do
+    grep -qxF -e "$file" "$_state/edited" && continue
+    rm -f "$_state/a/$file"
+    [ ! -f "$_tree/$file" ] || cp "$_tree/$file" "$_state/a/$file"
+  done <"$_state/differing"
+  : >"$_state/followed"
+}
+
+_save() {
+  local PATH=/bin file old new
+  _differing >>"$_state/edited"
+  sort -u "$_state/edited" | while IFS= read -r file; do
+    command cd "$_state" || exit
+    old=a/$file new=b/$file
+    [ -f "$old" ] || old=/dev/null
+    [ -f "$new" ] || new=/dev/null
+    diff -u -L "$old" -L "$new" "$old" "$new" >part
+    case $(head -c 3 part) in
+      --- | '') cat part ;;
+      *) echo "the patch leaves out $file, which is not text" >&2 ;;
+    esac
+  done >"$_state/patch"
+  _ask save
+}
+
+# usage: _include ABSOLUTE_PATH
+_include() {
+  case $1 in
+    "$_tree"/*) echo "${1#"$_tree"/}" >>"$_state/edited" ;;
+    *) echo "the patch leaves out $1, which is not in the source" >&2 ;;
+  esac
+}
+
+step() {
+  local number status
+  for number in "${@:-}"; do
+    command -v "_step_$number" >/dev/null || { echo "there is no step '$number'; run steps" >&2 && return 2; }
+    _save
+    /bin/rm -f "$_state/followed"
+    "_step_$number" 9<&-
+    status=$?
+    _follow_steps
+    [ $status = 0 ] || return $status
+  done
+}
+
+edit() {
+  local file is_generated
+  [ $# -gt 0 ] || { echo 'usage: edit FILE...' >&2 && return 2; }
+  for file; do
+    file=$(/bin/realpath "$file") || return
+    is_generated=
+    if [[ -e "$file" && ! -e "/in/.src${file#"$_tree"}" ]]; then
+      /bin/grep -qxF -e "${file#"$_tree"/}" "$_state/edited" || is_generated=yes
+    fi
+    _ask "edit $file" || return
+    if [ -n "$is_generated" ]; then echo "the patch leaves out $file, which is not in the source" >&2; else _include "$file"; fi
+    _save
+  done
+}
+
+changes() {
+  local file
+  for file; do
+    [ -f "$file" ] || { echo "there is no file $file" >&2 && return 1; }
+    _include "$(/bin/realpath "$file")"
+  done
+  _save && /bin/cat "$_state/patch"
+}
+
+if [ ! -d "$_state/a" ]; then
+  /bin/mkdir -p "$_state/a" "$_tree"
+  /bin/ln -s "$_tree" "$_state/b"
+  : >"$_state/edited"
+  [ ! -d /in/.src ] || /bin/cp -a /in/.src/. "$_state/a"
+  [ "$_tree" = /build ] || /bin/cp -a /in/.src/. "$_tree"
+fi
+[ -e "$_state/followed" ] || _follow_steps
+cd "$(/bin/cat "$_state/directory")" || cd /build || exit
