@@ -84,7 +84,7 @@ function(assize, packages)
     // The further functions. Each is linked only if a program uses it.
     library(cc):: packages.cc.library({
       name: 'full',
-      objects: own(cc, 'adapted addresses err files main messages processes signals strings terminal threads users') + [failing(cc)] + compiler(cc).units({
+      objects: own(cc, 'adapted addresses err files main messages mutexes processes signals strings terminal threads users') + [failing(cc)] + compiler(cc).units({
         name: 'musl',
         src: musl,
         files: unix.paths('src/%s.c', |||
@@ -117,5 +117,10 @@ function(assize, packages)
     check:: {
       children: $.children,
       headers: packages.sh.run({ name: 'libc-headers', inputs: packages.sh.compiler.inputs, script: importstr 'check/headers.sh' }),
+      mutexes: packages.sh.run({
+        name: 'libc-mutexes',
+        inputs: packages.sh.compiler.inputs { 'check.c': assize.source('check/mutexes.c') },
+        script: 'cc /in/check.c && ./a.out',
+      }),
     },
   }
