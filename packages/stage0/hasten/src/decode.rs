@@ -95,6 +95,8 @@ impl Decoder<'_> {
             // `local.tee`
             0x22 => Get(self.number().inspect(|local| self.code.push(Set(*local)))?),
             0x23 if self.number()? == 0 => GetStackPointer,
+            // No other global can be set.
+            0x23 => self.verbatim(start, 0),
             0x24 if self.number()? == 0 => SetStackPointer,
             // A larger alignment selects another memory.
             0x28..=0x35 if self.number()? < 4 => Load { opcode, offset: self.number()? },
