@@ -2,7 +2,7 @@
 
 usage: clang.py equal|race|first PACKAGE...
 
-equal   builds with the fast clang in your store, and expects the hashes of tests/proved.txt
+equal   builds with both in your store, and compares the hashes
 race    builds with both at once in empty stores, with the machine code in your cache
 first   builds with one after the other, without any machine code
 """
@@ -32,8 +32,7 @@ def build(*arguments, **variables):
 
 
 def equal(package):
-    rows = [line.split() for line in (ROOT / "tests/proved.txt").read_text().splitlines()]
-    assert [build(f"fast.{package}")[0]] == [row[-1] for row in rows if row[0] == package], f"{package} differs"
+    assert build(f"fast.{package}")[0] == build(f"prebuilt.{package}")[0], f"{package} differs"
     return "equal"
 
 

@@ -283,11 +283,7 @@ fn keep_going_prints_successful_outputs() {
          })",
     );
     let output = sandbox.fails(&["build", "-k", "-j", "1"], 100, &["bad"]);
-    sandbox.fails(
-        &["show", "bad"],
-        4,
-        &["was executed here, but has no outputs", "`assize log bad`"],
-    );
+    assert!(sandbox.ok(["show", "bad"]).contains("run  /in/files nonsense\n  failed"));
     assert!(output.out.starts_with("nar:") && output.out.contains("  good  "), "{}", output.out);
     assert_eq!(output.out.lines().count(), 1);
     let output = sandbox.run(["build", "-k", "--json"]);

@@ -2,7 +2,9 @@
 
 mod components;
 mod graft;
+mod hasten;
 mod manuals;
+mod mistakes;
 mod packaging;
 mod port;
 mod rust;

@@ -16,6 +16,7 @@ fn installed() -> Sandbox {
         .write("tree/share/licenses/tool/COPYING", "licence\n")
         .write("tree/share/bash-completion/completions/tool", "code\n")
         .script("ln -s tool.wasm tree/bin/retool; ln -s tool.1 tree/share/man/man1/retool.1; ln -s ../../../bin/script tree/share/man/man1/far.1
+            ln -s ../../bin/tool.wasm tree/bin/outside; ln -s /bin/tool.wasm tree/bin/absolute; ln -s circle tree/bin/circle
             sed -i \"s,program.wasm,tree,; s,/in/program,&/.,; s,/out/bin/tool.wasm,/out,\" build.jsonnet; assize install -f . tool");
     sandbox
 }
@@ -25,7 +26,7 @@ fn second_commands_and_documents_follow_their_program() {
     let sandbox = installed();
     let list =
         "cd $ASSIZE_HOME; find bin/ share/ -type f 2>/dev/null | LC_ALL=C sort | xargs; true";
-    let all = "bin/retool bin/tool bin/untool share/completions/bash/tool share/licenses/tool/COPYING share/man/man1/retool.1 share/man/man1/tool.1\n";
+    let all = "bin/retool bin/tool bin/untool share/completions/bash/tool share/licenses/tool/COPYING share/man/man1/far.1 share/man/man1/retool.1 share/man/man1/tool.1\n";
     assert_eq!(sandbox.script(list), all);
     assert_eq!(
         ["retool", "untool"]
@@ -53,7 +54,11 @@ fn errors_speak_of_packages_and_versions() {
     let sandbox = Sandbox::new(ASSIZE);
     let version = sandbox.ok(["eval", "jq.version"]);
     for command in ["install", "use", "run", "shell", "info", "build", "why"] {
-        sandbox.fails(&[command, "wget"], 4, &["there is no package `wget`", "assize search"]);
+        sandbox.fails(
+            &[command, "unpackaged"],
+            4,
+            &["there is no package `unpackaged`", "assize search"],
+        );
         sandbox.fails(&[command, "jq@1.7"], 4, &[version.trim().trim_matches('"')]);
     }
     sandbox.fails(&["update"], 4, &["assize upgrade"]);

@@ -5,6 +5,7 @@
 //! jq, xz, QuickJS and libc++ are also kept there, and are rebuilt only when their inputs change.
 //! Everything else is rebuilt on every test run.
 
+mod debugging;
 mod system;
 
 use std::{

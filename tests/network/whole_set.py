@@ -1,0 +1,147 @@
+"""Passes the built-in set from a member's node through a seed to an empty machine, and prints what each has needed.
+
+usage: whole_set.py [PACKAGE]...
+
+The member's node is killed once on the way. Its store stays in $ASSIZE_TESTS/member, so the next run continues it.
+"""
+
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+STORES = Path(os.environ.get("ASSIZE_TESTS") or Path.home() / ".cache/assize-tests")
+SEED_SECONDS_MAX = 1800
+
+
+class Machine:
+    def __init__(self, name, work, home=None):
+        self.name, self.directory = name, work / name
+        self.home = home or self.directory / "store"
+        (self.directory / "assize").mkdir(parents=True)
+        # Other settings keep their defaults.
+        settings = {"network": {"listen": ["/ip4/127.0.0.1/tcp/0"], "mdns": False}}
+        (self.directory / "assize/config.jsonnet").write_text(json.dumps(settings))
+        self.env = os.environ | {"ASSIZE_HOME": str(self.home), "ASSIZE_CACHE": str(self.home), "NO_COLOR": "1",
+                                 "XDG_CONFIG_HOME": str(self.directory)}
+        self.log = self.directory / "log"
+        self.node = None
+        self.peak_kib = 0
+
+    def attempt(self, *arguments):
+        return subprocess.run(["assize", *arguments], cwd=self.directory, env=self.env, stdin=subprocess.DEVNULL,
+                              capture_output=True, text=True, check=False)
+
+    def run(self, *arguments):
+        done = self.attempt(*arguments)
+        assert done.returncode == 0, f"{self.name}: {' '.join(arguments)}\n{done.stderr[-4000:]}"
+        return done.stdout.strip()
+
+    def start(self):
+        with self.log.open("a") as log:
+            self.node = subprocess.Popen(["assize", "node", "run"], cwd=self.directory, env=self.env,
+                                         stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        while self.attempt("node", "status").returncode:
+            pause(self)
+
+    def stop(self, how=signal.SIGTERM):
+        if self.node:
+            self.node.send_signal(how)
+            self.node.wait()
+            self.node = None
+
+    def built(self):
+        """Returns the number of packages that remained after each one."""
+        log = self.log.read_text()
+        assert "gets no vote" not in log, log[-4000:]
+        return [int(left) for left in re.findall(r"built `.*; (\d+) left", log)]
+
+    def report(self, seconds):
+        mib = subprocess.check_output(["du", "-sm", self.home], text=True).split()[0]
+        memory = f", {self.peak_kib >> 10} MiB of memory" if self.peak_kib else ""
+        print(f"{self.name}: {seconds:.0f} s, {mib} MiB on disk{memory}", flush=True)
+
+
+def memory_kib(process):
+    """Includes the workers."""
+    try:
+        children = " ".join(path.read_text() for path in Path(f"/proc/{process}/task").glob("*/children"))
+        own = re.findall(r"VmRSS:\s*(\d+)", Path(f"/proc/{process}/status").read_text())
+    except OSError:
+        return 0
+    return sum(map(int, own)) + sum(map(memory_kib, children.split()))
+
+
+def pause(*machines):
+    time.sleep(0.5)
+    for machine in machines:
+        assert machine.node.poll() is None, machine.log.read_text()[-4000:]
+        machine.peak_kib = max(machine.peak_kib, memory_kib(machine.node.pid))
+
+
+def hand_over(member, seed, packages):
+    """Waits until the seed has all packages. No command tells either node to do anything."""
+    begun = last_work = time.monotonic()
+    missing, has_restarted = list(packages), False
+    while missing:
+        for _ in range(10):
+            pause(member, seed)
+        left = member.built()
+        if left and not has_restarted and len(left) >= left[-1]:
+            print(f"killing the member's node, with {left[-1]} packages left", flush=True)
+            member.stop(signal.SIGKILL)
+            member.start()
+            has_restarted = True
+        if left[-1:] != [0]:
+            last_work = time.monotonic()
+        while missing and (answer := seed.attempt("fetch", "--offline", missing[0])).returncode == 0:
+            del missing[0]
+        assert time.monotonic() - last_work < SEED_SECONDS_MAX, f"the seed lacks {missing}: {answer.stderr}"
+    member.report(last_work - begun)
+    seed.report(time.monotonic() - begun)
+
+
+def install(user, seed, package):
+    """Returns False for a library or for data, which are only downloaded."""
+    installed = user.attempt("install", "--yes", package)
+    pause(seed)
+    if installed.returncode:
+        assert re.search("error: .*(program|choose one)", installed.stderr), installed.stderr
+        user.run("fetch", package)
+    return installed.returncode == 0
+
+
+def main(work, stack, only):
+    member, seed, user = Machine("member", work, STORES / "member"), Machine("seed", work), Machine("user", work)
+    stack.callback(member.stop)
+    stack.callback(seed.stop)
+    # No registry has these compilers, and a node runs no recipe outside the sandbox.
+    for language in () if only else ("go", "rust"):
+        member.run("bootstrap", language)
+    member.attempt("group", "leave")
+    seed.start()
+    selection = ["--only", *only] if only else []
+    link = member.run("group", "start", "all", "--as", "member", "--node", seed.run("peer", "invite"), "--yes",
+                      *selection).split("'")[1]
+    packages = json.loads(member.run("--json", "group", "show"))["data"]["document"]["packages"][0]["attributes"]
+    member.start()
+    seed.run("join", link, "--yes")
+    hand_over(member, seed, packages)
+    member.stop()
+    begun = time.monotonic()
+    user.run("join", link, "--yes")
+    programs = sum(install(user, seed, package) for package in packages)
+    user.report(time.monotonic() - begun)
+    for machine in seed, user:
+        assert json.loads(machine.run("--json", "store", "ls"))["data"] == [], f"the {machine.name} has built something"
+    print(f"{len(packages)} packages, {programs} of them programs; the seed's peak was {seed.peak_kib >> 10} MiB")
+
+
+with tempfile.TemporaryDirectory() as directory, ExitStack() as cleanup:
+    main(Path(directory), cleanup, sys.argv[1:])
