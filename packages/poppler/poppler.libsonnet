@@ -18,23 +18,16 @@ function(assize, packages) packages.sh.program {
   configureFlags:: ['-DFONT_CONFIGURATION=generic', '-DBUILD_MANUAL_TESTS=OFF'] +
                    unix.paths('-DENABLE_%s=OFF', 'BOOST CPP GLIB GPGME LIBCURL NSS3 QT5 QT6'),
 
-  // Text in Chinese, Japanese and Korean needs these tables.
-  local encodings = packages.tools.unpack({
-    name: 'poppler-data',
-    archive: assize.fetch({
-      debian: 'poppler-data/poppler-data_0.4.12.orig.tar.gz',
-      hash: 'sha256:c835b640a40ce357e1b83666aabd95edffa24ddddd49b8daff63adb851cdab74',
-    }),
-    strip: 1,
-    only: ['COPYING*'] + unix.paths('%s/**', 'cMap cidToUnicode nameToUnicode unicodeMap'),
-  }),
   inputs:: {
-    encodings: packages.sources.describe(encodings, {
+    // Text in Chinese, Japanese and Korean needs these tables.
+    encodings: packages.sources.unpack({
       name: 'poppler-data',
-      version: '0.4.12',
       license: '(GPL-2.0-only OR GPL-3.0-only) AND BSD-3-Clause',
-      purl: 'pkg:deb/debian/poppler-data@0.4.12?arch=source&distro=debian-13',
-    }),
+      archive: {
+        debian: 'poppler-data/poppler-data_0.4.12.orig.tar.gz',
+        hash: 'sha256:c835b640a40ce357e1b83666aabd95edffa24ddddd49b8daff63adb851cdab74',
+      },
+    }, ['COPYING*'] + unix.paths('%s/**', 'cMap cidToUnicode nameToUnicode unicodeMap')),
     fonts: (import 'fonts.libsonnet')(assize, packages),
   },
   installPhase+:: |||

@@ -397,6 +397,10 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
     debian: 'poppler/poppler_25.03.0-5+deb13u4.debian.tar.xz',
     hash: 'sha256:2605b5d7e6ce17a307d067048386deedfc41fdac6f75f81ad76050f517fc0de4',
   },
+  'poppler-data': {
+    debian: 'poppler-data/poppler-data_0.4.12-1.debian.tar.xz',
+    hash: 'sha256:14a2c2ab3483e8aca6c9e5950195e32a82ec16f1bb196257b8eea5462a8ec514',
+  },
   prjtrellis: {
     debian: 'prjtrellis/prjtrellis_1.4-2.debian.tar.xz',
     hash: 'sha256:b078695c7c699612544058b549770b642f777331cb41949ca27225218c8fbc45',
