@@ -1,6 +1,7 @@
 """Groups that live on nodes, on mirrors, or on both."""
 
 import re
+import shutil
 
 from case import LabCase
 from network import until
@@ -34,6 +35,25 @@ class Groups(LabCase):
         seed.kill()
         dave.run("store gc")
         self.assertIn("no node of the group answers", dave.run("build a", 20))
+
+    def test_vote_makes_seed_evaluate_only_its_package(self):
+        self.lab.write_set("{ ['p' + n]: text('p' + n) for n in std.range(0, 19) }")
+        alice, seed = map(self.lab.server, ["alice", "seed"])
+        alice.configure("{ watch: { secondsPerDay: 0 } }")
+        seed.configure("{ seed: { bytes: 1e9 } }")
+        seed.join(self.lab.found(alice, [alice]))
+        seed.start()
+
+        def hand_over(package):
+            alice.run(f"group build {package}")
+            nar = alice.json(f"build {package}")[0]["nar"]
+            until(lambda: seed.has(nar))
+
+        hand_over("p0")
+        shutil.rmtree(seed.store / "evaluations")
+        hand_over("p1")
+        # The cache also holds the settings.
+        self.assertLess(len(list((seed.store / "evaluations").iterdir())), 10)
 
     def test_members_build_their_shares_first_and_cover_for_the_absent(self):
         names = [f"p{n}" for n in range(10)]

@@ -13,14 +13,15 @@ use eval::Mode;
 use futures::future::join_all;
 use local::tree::Tree;
 use protocol::{
-    id::{GroupId, NarHash},
+    id::{ActionId, GroupId, NarHash},
+    name::Name,
     output::Output,
     statement::Body,
 };
 use store::{GcOptions, LookupError, Store};
 use trust::{
     group::{Chain, PackageSet},
-    resolve::ResolvedNode,
+    resolve::{NodeState, ResolvedNode},
 };
 
 use super::{
@@ -38,7 +39,7 @@ const DOWNLOADS_MAX: usize = 32;
 /// Interval at which the store is reviewed although no vote has arrived.
 const REVIEW_INTERVAL: Duration = Duration::from_mins(10);
 
-/// Time after which an accepted package is evaluated and judged again.
+/// Time after which a package is evaluated and judged again.
 const VERDICT_LIFETIME: Duration = Duration::from_hours(1);
 
 /// Maximum time to wait until no command uses the store, and the interval between the attempts.
@@ -47,7 +48,7 @@ const EVICTION_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
 pub struct Seeder {
-    /// The packages that are accepted, by their set and their attribute.
+    /// The accepted parts of the packages, by their set and their attribute.
     accepted: BTreeMap<(NarHash, String), Needs>,
     failed: BTreeMap<NarHash, Retry>,
     /// The circumstances of the last step, and the time at which another one is due anyway.
@@ -70,8 +71,22 @@ struct Needs {
     outputs: Vec<Output>,
     /// The fetched files, which builders need.
     sources: Vec<Output>,
-    /// The time at which all of them were known. A dissent or a new policy can change them later.
-    completed_at: Option<Instant>,
+    /// The next actions that lack votes, with the names by which the policy knows them.
+    awaited: BTreeMap<ActionId, Name>,
+    /// The time of the verdicts, which a dissent or a new policy can change later. `None` if the
+    /// evaluation waits for a download.
+    judged_at: Option<Instant>,
+}
+
+impl Needs {
+    /// Returns `false` if another evaluation is due. Votes arrive for hours while the members build
+    /// a set, and each of them concerns only a few packages.
+    fn is_current(&self, trust: &TrustState) -> bool {
+        let lacks_votes =
+            |(action, name)| matches!(trust.outputs(action, None, name), Ok((None, _)));
+        self.judged_at.is_some_and(|time| time.elapsed() < VERDICT_LIFETIME)
+            && (self.awaited.is_empty() || self.awaited.iter().any(lacks_votes))
+    }
 }
 
 /// The numbers of archives that one step has handled.
@@ -142,7 +157,7 @@ impl Seeder {
             }
             for attribute in &set.attributes {
                 let needs = self.accepted.entry((set.nar, attribute.clone())).or_default();
-                if needs.completed_at.is_none_or(|time| time.elapsed() >= VERDICT_LIFETIME) {
+                if !needs.is_current(&trust) {
                     // The members report a package that cannot be evaluated.
                     *needs =
                         find_needs(onlooker, store, &trust, set, attribute).unwrap_or_default();
@@ -205,11 +220,14 @@ fn find_needs(
         needs
             .sources
             .extend(known(|node| node.fetch).values().flat_map(|outputs| outputs.values()));
-        needs.completed_at =
-            (resolution.is_complete() && !evaluation.is_incomplete).then(Instant::now);
-        let can_go_on = resolution.is_complete()
-            && needs.outputs.iter().all(|output| store.contains(&output.nar));
-        if needs.completed_at.is_some() || !can_go_on {
+        needs.awaited.extend(resolution.nodes.iter().filter_map(|node| match node.state {
+            NodeState::Execute { action, .. } => Some((action, node.name.clone())),
+            _ => None,
+        }));
+        needs.judged_at =
+            (!resolution.is_complete() || !evaluation.is_incomplete).then(Instant::now);
+        let lacks_archive = || needs.outputs.iter().any(|output| !store.contains(&output.nar));
+        if needs.judged_at.is_some() || lacks_archive() {
             break;
         }
         onlooker.machine.save_answers(store, &evaluation, &roots, true)?;
