@@ -83,12 +83,24 @@ fn packager_mends_a_build_in_tmux() {
 }
 
 #[test]
+fn ctrl_c_opens_the_shell_in_a_build_that_hangs() {
+    let fields = "checkPhase:: 'touch begun; echo hangs; while :; do :; done'";
+    let sandbox = project(fields, &[("Makefile", "tool:\n"), ("tool.c", "int main(void) {}")]);
+    sandbox.script("tmux -S ../tmux -f /dev/null new -d -x150 -y99 env sh");
+    let tmux = Tmux(&sandbox);
+    tmux.types("'assize build tool --shell' Enter", "hangs\n");
+    tmux.types("C-c", "[tool /build]$");
+    tmux.types("'echo b* t*' Enter", "begun tool tool.c\n");
+}
+
+#[test]
 fn shell_opens_at_each_moment_and_stores_nothing() {
     let sandbox = project("", &[("Makefile", "tool:\n"), ("tool.c", "int main(void) {}")]);
     let look = "echo * /out/bin/*.wasm\nexit 7\n";
     for (moment, files) in [
         ("start", "Makefile tool.c /out/bin/*.wasm"),
         ("checkPhase", "Makefile tool tool.c /out/bin/*.wasm"),
+        ("4", "Makefile tool tool.c /out/bin/*.wasm"),
         ("failure", "Makefile tool tool.c /out/bin/tool.wasm"),
     ] {
         let output = shell(&sandbox, "tool", moment, look);
@@ -101,13 +113,13 @@ fn shell_opens_at_each_moment_and_stores_nothing() {
 
 #[test]
 fn patch_has_new_changed_and_deleted_files() {
-    let files = [("Makefile", "tool:\n"), ("a b", "1\r\n2"), ("old", "1\n")];
+    let files = [("Makefile", "tool:\n"), ("a b", "1\r\n2"), ("old", "1\n"), ("raw", "\0")];
     let sandbox = project("", &files);
     sandbox.write("tool.patch", "mine");
-    let lines =
-        "sed -i s/2/3/ 'a b'; rm old\ncat >tool.c <<END\nint main(void) {}\nEND\nchanges tool.c\n";
+    let lines = "sed -i s/2/3/ 'a b'; rm old; echo >>raw\ncat >tool.c <<END\nint main(void) {}\nEND\nchanges tool.c\n";
     assert!(shell(&sandbox, "tool", "start", lines).err.contains("`tool-2.patch`"));
     assert_eq!(sandbox.script("cat tool.patch"), "mine");
+    assert!(!sandbox.script("cat tool-2.patch").contains("raw"));
     let check = r#"checkPhase:: '[ ! -e old ] && printf "1\\r\\n3" | cmp - "a b"'"#;
     define(&sandbox, &format!("patches:: [assize.source('tool-2.patch')], {check}"));
     sandbox.build("tool");
@@ -155,6 +167,7 @@ fn makefile_can_throw_ask_for_a_runtime_and_link_a_second_name() {
 check:
 \ttest \"$$(wasmtime run --dir . -W all --env A=1 tool -x)\" = '1 -x'
 \ttest \"$$(wasmer run ./tool --dir=. --env=A=2 -- -y)\" = '2 -y'
+\tfor each in iwasm wasm3 wasmedge 'wazero run'; do test \"$$($$each tool -z)\" = ' -z' || exit; done
 install:
 \tcp tool $(PREFIX)/bin
 \tln -s $(PREFIX)/bin/tool $(PREFIX)/bin/second && chmod +x $(PREFIX)/bin/second
