@@ -2,7 +2,8 @@
 
 usage: whole_set.py [PACKAGE]...
 
-The member's node is killed once on the way. Its store stays in $ASSIZE_TESTS/member, so the next run continues it.
+The member's node is killed once on the way. Its store and its figures stay in $ASSIZE_TESTS/member, so the next run
+continues both.
 """
 
 import json
@@ -14,10 +15,23 @@ import sys
 import tempfile
 import time
 from contextlib import ExitStack
+from dataclasses import asdict, dataclass
 from pathlib import Path
 
 STORES = Path(os.environ.get("ASSIZE_TESTS") or Path.home() / ".cache/assize-tests")
+PACKAGES = Path(__file__).resolve().parents[2] / "packages"
 SEED_SECONDS_MAX = 1800
+# Each question to the seed evaluates a package, which takes a core from the member.
+QUESTION_SECONDS = 30
+
+
+@dataclass
+class Usage:
+    cpu_seconds: float = 0
+    memory_kib: int = 0
+
+    def __str__(self):
+        return f"{self.cpu_seconds:.0f} s of CPU time, {self.memory_kib >> 10} MiB of memory"
 
 
 class Machine:
@@ -26,13 +40,15 @@ class Machine:
         self.home = home or self.directory / "store"
         (self.directory / "assize").mkdir(parents=True)
         # Other settings keep their defaults.
-        settings = {"network": {"listen": ["/ip4/127.0.0.1/tcp/0"], "mdns": False}}
+        settings = {"network": {"listen": ["/ip4/127.0.0.1/tcp/0"], "mdns": False}, "watch": {"jobs": os.cpu_count()}}
         (self.directory / "assize/config.jsonnet").write_text(json.dumps(settings))
         self.env = os.environ | {"ASSIZE_HOME": str(self.home), "ASSIZE_CACHE": str(self.home), "NO_COLOR": "1",
                                  "XDG_CONFIG_HOME": str(self.directory)}
         self.log = self.directory / "log"
         self.node = None
-        self.peak_kib = 0
+        self.figures = self.home / "usage.json"
+        self.total = Usage(**json.loads(self.figures.read_text())) if self.figures.exists() else Usage()
+        self.earlier_seconds = 0
 
     def attempt(self, *arguments):
         return subprocess.run(["assize", *arguments], cwd=self.directory, env=self.env, stdin=subprocess.DEVNULL,
@@ -44,6 +60,7 @@ class Machine:
         return done.stdout.strip()
 
     def start(self):
+        self.earlier_seconds = self.total.cpu_seconds
         with self.log.open("a") as log:
             self.node = subprocess.Popen(["assize", "node", "run"], cwd=self.directory, env=self.env,
                                          stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -55,34 +72,44 @@ class Machine:
             self.node.send_signal(how)
             self.node.wait()
             self.node = None
+            self.figures.write_text(json.dumps(asdict(self.total)))
 
     def built(self):
         """Returns the number of packages that remained after each one."""
         log = self.log.read_text()
-        assert "gets no vote" not in log, log[-4000:]
-        return [int(left) for left in re.findall(r"built `.*; (\d+) left", log)]
+        left = [int(left) for left in re.findall(r"built `.*; (\d+) left", log)]
+        # A failure should not waste the hours in which the other packages can be built.
+        failures = dict(re.findall(r"`(.*)` gets no vote(.*)", log))
+        assert not failures or left and left[-1] > len(failures), failures
+        return left
+
+    def measure(self):
+        assert self.node.poll() is None, self.log.read_text()[-4000:]
+        now = usage(self.node.pid)
+        self.total = Usage(self.earlier_seconds + now.cpu_seconds, max(self.total.memory_kib, now.memory_kib))
 
     def report(self, seconds):
         mib = subprocess.check_output(["du", "-sm", self.home], text=True).split()[0]
-        memory = f", {self.peak_kib >> 10} MiB of memory" if self.peak_kib else ""
-        print(f"{self.name}: {seconds:.0f} s, {mib} MiB on disk{memory}", flush=True)
+        node = f", {self.total}" if self.node else ""
+        print(f"{self.name}: {seconds:.0f} s, {mib} MiB on disk{node}", flush=True)
 
 
-def memory_kib(process):
+def usage(process):
     """Includes the workers."""
     try:
         children = " ".join(path.read_text() for path in Path(f"/proc/{process}/task").glob("*/children"))
-        own = re.findall(r"VmRSS:\s*(\d+)", Path(f"/proc/{process}/status").read_text())
+        ticks = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[11:15]
+        kib = re.findall(r"VmRSS:\s*(\d+)", Path(f"/proc/{process}/status").read_text())
     except OSError:
-        return 0
-    return sum(map(int, own)) + sum(map(memory_kib, children.split()))
+        return Usage()
+    parts = [Usage(sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK"), sum(map(int, kib))), *map(usage, children.split())]
+    return Usage(sum(part.cpu_seconds for part in parts), sum(part.memory_kib for part in parts))
 
 
 def pause(*machines):
-    time.sleep(0.5)
+    time.sleep(1)
     for machine in machines:
-        assert machine.node.poll() is None, machine.log.read_text()[-4000:]
-        machine.peak_kib = max(machine.peak_kib, memory_kib(machine.node.pid))
+        machine.measure()
 
 
 def hand_over(member, seed, packages):
@@ -90,7 +117,7 @@ def hand_over(member, seed, packages):
     begun = last_work = time.monotonic()
     missing, has_restarted = list(packages), False
     while missing:
-        for _ in range(10):
+        for _ in range(QUESTION_SECONDS):
             pause(member, seed)
         left = member.built()
         if left and not has_restarted and len(left) >= left[-1]:
@@ -110,7 +137,7 @@ def hand_over(member, seed, packages):
 def install(user, seed, package):
     """Returns False for a library or for data, which are only downloaded."""
     installed = user.attempt("install", "--yes", package)
-    pause(seed)
+    seed.measure()
     if installed.returncode:
         assert re.search("error: .*(program|choose one)", installed.stderr), installed.stderr
         user.run("fetch", package)
@@ -123,7 +150,9 @@ def main(work, stack, only):
     stack.callback(seed.stop)
     # No registry has these compilers, and a node runs no recipe outside the sandbox.
     for language in () if only else ("go", "rust"):
-        member.run("bootstrap", language)
+        pins = json.loads((PACKAGES / language / "files.json").read_text()).values()
+        if any(member.attempt("nar", "ls", pin["archive"].split("+")[0]).returncode for pin in pins):
+            member.run("bootstrap", language)
     member.attempt("group", "leave")
     seed.start()
     selection = ["--only", *only] if only else []
@@ -140,8 +169,9 @@ def main(work, stack, only):
     user.report(time.monotonic() - begun)
     for machine in seed, user:
         assert json.loads(machine.run("--json", "store", "ls"))["data"] == [], f"the {machine.name} has built something"
-    print(f"{len(packages)} packages, {programs} of them programs; the seed's peak was {seed.peak_kib >> 10} MiB")
+    print(f"{len(packages)} packages, {programs} of them programs; the seed has then needed {seed.total}")
 
 
+signal.signal(signal.SIGTERM, signal.default_int_handler)
 with tempfile.TemporaryDirectory() as directory, ExitStack() as cleanup:
     main(Path(directory), cleanup, sys.argv[1:])
