@@ -68,8 +68,8 @@ local assize = import 'assize.libsonnet';
   'hello-modules':: modules.all,
   'crc64-module':: modules.crc64,
 
-  clang: compiler.clang { check:: $.hello.check },
-  fastClang:: compiler.hastened { check:: ($ { clang: self.fastClang }).hello.check },
+  clang: compiler.hastened { check:: $.hello.check },
+  originalClang:: compiler.clang { check:: ($ { clang: self.originalClang }).hello.check },
   sysroot: compiler.sysroot { check:: $.hello.check },
 
   // Needs only stage 0: a program in WebAssembly text, and the lists that it prints.

@@ -116,7 +116,7 @@ function(assize, packages) assize.package {
   ] + ['-DDUCKDB_EXTENSION_%s_LINKED' % std.asciiUpper(it) for it in extensions],
   local files = std.map(unityFile, groups),
   local last = std.length(files) - 1,
-  // With -Os, an assertion fails in clang for the last group. The linker keeps the first copy of each template.
+  // With -Os, an assertion fails in `originalClang` for the last group. The linker keeps the first copy of each template.
   local engine = units(plain, files[:1], identity) + units(plain, files[1:last - 2]) +
                  units(patched, files[last - 2:last]) + units(patched, files[last:], ['-O0']),
   local libraries = units(patched, ['third_party/' + it for it in [

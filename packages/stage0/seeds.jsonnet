@@ -7,4 +7,4 @@ local seeds(names) = (import '../build.jsonnet').rust { cc+:: { commonObjects:: 
   overrides: { [it]: small for it in names },
 });
 // The validator needs further features of wasmparser, which would enlarge the others.
-seeds(['files', 'graft', 'includes', 'unpack', 'assembler']) + seeds(['validate'])
+seeds(['files', 'graft', 'hasten', 'includes', 'unpack', 'assembler']) + seeds(['validate'])

@@ -1,4 +1,4 @@
-"""Compares `packages.fastClang` with the prebuilt clang, with the `assize` on the PATH.
+"""Compares `packages.clang` with `packages.originalClang`, with the `assize` on the PATH.
 
 usage: clang.py equal|race|first PACKAGE...
 
@@ -19,7 +19,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 SIDES = ["prebuilt", "fast"]
-BUILD = "local set = import 'packages/build.jsonnet'; { prebuilt: set, fast: set { clang: self.fastClang } }"
+BUILD = "local set = import 'packages/build.jsonnet'; { prebuilt: set { clang: self.originalClang }, fast: set }"
 
 
 def build(*arguments, **variables):

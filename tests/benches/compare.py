@@ -88,7 +88,7 @@ def write_lvm_project(assize):
     for entry in json.loads(listing.stdout)["data"]:
         if entry["kind"] == "file":
             run(f"{assize} nar cat {source} {entry['path']} > lua/{os.path.basename(entry['path'])}")
-    for seed in ("files.wasm", "unpack.wasm", "wat.wasm"):
+    for seed in ("files.wasm", "hasten.wasm", "unpack.wasm", "wat.wasm"):
         shutil.copy(os.path.join(PACKAGES, "stage0", "seeds", seed), seed)
     shutil.copy(os.path.join(PACKAGES, "clang.libsonnet"), "clang.libsonnet")
     flags = "-O2 -mllvm -wasm-enable-sjlj -mllvm -wasm-use-legacy-eh=false -D_WASI_EMULATED_SIGNAL"
@@ -96,10 +96,10 @@ def write_lvm_project(assize):
     with open("build.jsonnet", "w") as file:
         file.write(f"""
 local assize = import 'assize.libsonnet';
-local stage0 = {{ files: assize.source('files.wasm'), unpack: assize.source('unpack.wasm') }};
+local stage0 = {{ [it]: assize.source(it + '.wasm') for it in ['files', 'hasten', 'unpack'] }};
 local tools = assize.tools(stage0.files, stage0.unpack);
 local compiler = (import 'clang.libsonnet')(assize, stage0, tools);
-local cc = assize.c {{ clang:: compiler.clang, sysroot:: compiler.sysroot, tools:: tools, module:: 'llvm.core.wasm' }};
+local cc = assize.c {{ clang:: compiler.hastened, sysroot:: compiler.sysroot, tools:: tools, module:: 'llvm.core.wasm' }};
 {{ lvm: cc.object({{ name: 'lvm', src: assize.source('lua'), file: 'lvm.c', flags: {listed} }}) }}
 """)
     return flags
