@@ -84,13 +84,20 @@ fn packager_mends_a_build_in_tmux() {
 
 #[test]
 fn ctrl_c_opens_the_shell_in_a_build_that_hangs() {
-    let fields = "checkPhase:: 'touch begun; echo hangs; while :; do :; done'";
+    let fields = "checkPhase:: 'touch begun; echo hangs; until [ -e ready ]; do :; done'";
     let sandbox = project(fields, &[("Makefile", "tool:\n"), ("tool.c", "int main(void) {}")]);
     sandbox.script("tmux -S ../tmux -f /dev/null new -d -x150 -y99 env sh");
     let tmux = Tmux(&sandbox);
     tmux.types("'assize build tool --shell' Enter", "hangs\n");
     tmux.types("C-c", "[tool /build]$");
-    tmux.types("'echo b* t*' Enter", "begun tool tool.c\n");
+    // This loop makes no system call, at which the shell could be stopped.
+    tmux.types("'echo b* t*; while :; do :; done' Enter", "begun tool tool.c\n");
+    tmux.types("C-c", "tool.c\n^C");
+    for answer in ["another Ctrl-C abandons", "error: interrupted"] {
+        // Signals that arrive together count as one.
+        thread::sleep(Duration::from_secs(1));
+        tmux.types("C-c", answer);
+    }
 }
 
 #[test]
