@@ -120,11 +120,19 @@ fn mentions(project: &Path, directories: &[&str], extensions: &[&str], texts: &[
 }
 
 /// Returns the fields of `sh.program` that the sources call for.
-fn fields(project: &Path) -> &'static str {
+fn fields(project: &Path) -> String {
+    let is_cxx = has_sources(project, &["cc", "cpp", "cxx"]);
     let calls =
         ["system(", "system (", "popen(", "popen (", "/bin/sh", "posix_spawnp", "execvp", "execlp"];
     let runs_commands = mentions(project, &USUAL_DIRECTORIES, &["c", "cc", "cpp", "cxx"], &calls);
-    if runs_commands { "\n    commands:: [packages.busybox]," } else { "" }
+    let mut fields = String::new();
+    if is_cxx {
+        fields += "\n    exceptions:: true,";
+    }
+    if runs_commands {
+        fields += "\n    commands:: [packages.busybox],";
+    }
+    fields
 }
 
 /// Returns a file of a project that `directory` already has.
@@ -174,7 +182,7 @@ pub(crate) fn for_sources(directory: &Path, name: &Name) -> Option<Template> {
     }
     if let Some(file) = system.or(first_file(directory, &MAKE_FILES)) {
         let text = versioned(MAKE_BUILD, directory)
-            .replace("FIELDS", fields(directory))
+            .replace("FIELDS", &fields(directory))
             .replace("NAME", name.as_str());
         return template(Kind::BuildSystem, file, text);
     }
