@@ -130,6 +130,7 @@ def hand_over(member, seed, packages):
         while missing and (answer := seed.attempt("fetch", "--offline", missing[0])).returncode == 0:
             del missing[0]
         assert time.monotonic() - last_work < SEED_SECONDS_MAX, f"the seed lacks {missing}: {answer.stderr}"
+    assert "gets no vote" not in member.log.read_text(), member.log.read_text()[-4000:]
     member.report(last_work - begun)
     seed.report(time.monotonic() - begun)
 
