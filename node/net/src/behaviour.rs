@@ -49,8 +49,9 @@ pub(crate) const RELAY_HOP: StreamProtocol = relay::HOP_PROTOCOL_NAME;
 /// A connection stays in this state for at most [`CONNECT_TIMEOUT`](super::CONNECT_TIMEOUT).
 const PENDING_INCOMING_MAX: u32 = 512;
 
-/// Maximum number of connections to one peer: relayed, direct, dead after a move, and for a test.
-const PER_PEER_MAX: u32 = 4;
+/// Maximum number of connections to one peer: relayed, direct, dead after a move, and for tests.
+/// A test needs one for its requests and one for each address, and fails if that one is refused.
+const PER_PEER_MAX: u32 = 8;
 
 /// Limits on established connections. Named peers are exempt. The driver sheds peers before these
 /// limits would refuse a newcomer.

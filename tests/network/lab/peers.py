@@ -73,6 +73,26 @@ class Peers(LabCase):
         # Failed pings would take longer.
         until(lambda: not hub.sh(f"ss -Hnt state established dst {old.split('/')[2]}"), 10)
 
+    def test_tests_of_reachability_leave_no_connections(self):
+        tcp = "--listen /ip4/0.0.0.0/tcp/4720"
+        hub = self.lab.server("hub").start(tcp)
+        member = self.lab.server("member").connect(hub).start(tcp)
+        until(lambda: hub.is_reachable("yes") and member.is_reachable("yes"))
+
+        def connections():
+            return len(hub.sh("ss -Hnt state established").splitlines())
+
+        # The loss of any address starts the test that otherwise comes every 15 minutes.
+        for machine in hub, member:
+            machine.sh("ip address add 10.0.0.1/32 dev eth0")
+            until(lambda machine=machine: "10.0.0.1" in machine.log())
+            machine.sh("ip address delete 10.0.0.1/32 dev eth0")
+        until(lambda: connections() >= 4)
+        until(lambda: connections() == 1)
+        for machine in hub, member:
+            self.assertTrue(machine.is_reachable("yes"))
+            self.assertNotRegex(machine.log(), "reachable: no|disconnected")
+
     def test_remembered_server_replaces_the_first_node(self):
         self.lab.write_set("{ a: text('a') }")
         hub = self.lab.server("hub").start()

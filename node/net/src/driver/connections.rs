@@ -1,11 +1,15 @@
 //! The connected peers, and what each has said about itself.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures::StreamExt as _;
 use libp2p::{
     Multiaddr, PeerId,
-    core::ConnectedPoint,
+    core::{ConnectedPoint, transport::PortUse},
     identify,
     swarm::{ConnectionId, FromSwarm, NetworkBehaviour as _, behaviour::ConnectionEstablished},
 };
@@ -29,6 +33,10 @@ const EXECUTIONS_MAX: usize = 64;
 /// Maximum time for closing all connections when the node stops.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// Minimum lifetime of a connection that tests an address. AutoNAT begins within five seconds, and
+/// waits ten for the result.
+const TEST_LIFETIME: Duration = Duration::from_secs(20);
+
 pub(super) struct ConnectedPeer {
     pub(super) address: Multiaddr,
     pub(super) connections: BTreeMap<ConnectionId, Connection>,
@@ -45,10 +53,25 @@ pub(super) struct ConnectedPeer {
 
 pub(super) struct Connection {
     pub(super) endpoint: ConnectedPoint,
+    opened_at: Instant,
     /// `true` if the peer has reached this node without its help, unlike in hole punching.
     pub(super) is_unsolicited: bool,
     /// This node's address, as the peer sees it on a direct connection.
     pub(super) observed: Option<Multiaddr>,
+}
+
+impl Connection {
+    /// Returns `true` if this node has dialled for a test, which is over. Only tests use a new port.
+    fn is_finished_test(&self) -> bool {
+        matches!(self.endpoint, ConnectedPoint::Dialer { port_use: PortUse::New, .. })
+            && self.opened_at.elapsed() >= TEST_LIFETIME
+    }
+
+    /// Streams and relays use the oldest direct connection. After a move, that can be a test's.
+    fn is_preferred_to(&self, other: &Self) -> bool {
+        (self.endpoint.is_relayed(), self.opened_at)
+            < (other.endpoint.is_relayed(), other.opened_at)
+    }
 }
 
 impl ConnectedPeer {
@@ -99,7 +122,9 @@ impl Driver {
             self.connected.entry(peer).or_insert_with(|| ConnectedPeer::new(address.clone()));
         let is_first = link.connections.is_empty();
         let is_unsolicited = is_first && is_incoming && is_direct;
-        link.connections.insert(id, Connection { endpoint, is_unsolicited, observed: None });
+        let opened_at = Instant::now();
+        link.connections
+            .insert(id, Connection { endpoint, opened_at, is_unsolicited, observed: None });
         if !is_first {
             // After hole punching, the direct connection replaces the relayed one.
             if is_direct {
@@ -139,6 +164,18 @@ impl Driver {
         self.emit(NodeEvent::Disconnected { node: peer.to_string() });
         if let Some(node) = node_id::from_peer_id(&peer) {
             self.input(Input::Disconnected { node });
+        }
+    }
+
+    /// Closes the connections of finished tests, now that a better one has answered a ping. They
+    /// would never become idle, because gossip keeps a stream open on each.
+    pub(super) fn close_finished_tests(&mut self, peer: PeerId, alive: ConnectionId) {
+        let Some(link) = self.connected.get(&peer) else { return };
+        let Some(alive) = link.connections.get(&alive) else { return };
+        for (id, connection) in &link.connections {
+            if connection.is_finished_test() && alive.is_preferred_to(connection) {
+                self.swarm.close_connection(*id);
+            }
         }
     }
 

@@ -69,6 +69,9 @@ impl Driver {
                     self.handle_request(peer, protocol, stream);
                 }
             }
+            BehaviourEvent::Ping(ping::Event { peer, connection, result: Ok(_) }) => {
+                self.close_finished_tests(peer, connection)
+            }
             BehaviourEvent::Ping(ping::Event { connection, result: Err(failure), .. })
                 if !matches!(failure, ping::Failure::Unsupported) =>
             {
