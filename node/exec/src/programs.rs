@@ -60,12 +60,13 @@ pub fn programs(store: &Store, build: &BuildAction) -> Result<Vec<Program>, Buil
     }
     // A program and its plugins must come from the same compiler.
     let lowest = if imports.contains("plugin_load") { Tier::Optimized } else { Tier::Baseline };
+    let starts_commands = imports.contains("process_spawn") || imports.contains("requests_enable");
     let end = search.found.len() + FURTHER_MODULES_MAX;
     for name in build.inputs.keys() {
         let archive = search.archive(name)?;
         let mut paths = entries(&archive, "");
         paths.retain(|path| path.ends_with(".wasm"));
-        if imports.contains("process_spawn") {
+        if starts_commands {
             paths.extend(entries(&archive, "/bin").into_iter().chain([String::new()]));
         }
         for run in paths.iter().flat_map(|path| GuestPath::new(format!("/in/{name}{path}"))) {

@@ -115,6 +115,24 @@ fn build(sandbox: &Sandbox, attribute: &str) -> String {
 }
 
 #[test]
+fn commands_of_a_script_keep_their_machine_code() {
+    let sandbox = sandbox();
+    let module =
+        wat::parse_str(r#"(module (memory (export "memory") 7) (func (export "_start")))"#)
+            .unwrap();
+    sandbox.write("tools/bin/idle.wasm", &module).write(
+        "build.jsonnet",
+        "{ it: (import '@packages').sh.run({
+           name: 'it', inputs: { tools: (import 'assize.libsonnet').source('tools') }, script: 'idle',
+         }) }",
+    );
+    sandbox.ok(["add", "packages", "builtin"]);
+    sandbox.build("it");
+    let code = format!("ls $ASSIZE_CACHE/modules/{}-*.cwasm | wc -l", blake3::hash(&module));
+    assert_eq!(sandbox.script(&code), "1\n");
+}
+
+#[test]
 fn lua_runs_and_builds() {
     let sandbox = sandbox();
     let packages = packages();
