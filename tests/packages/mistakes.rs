@@ -91,6 +91,22 @@ fn wrong_type_is_blamed_on_its_field() {
 }
 
 #[test]
+fn value_that_the_set_refuses_is_blamed_on_its_field() {
+    let sandbox = project("tool");
+    for (fields, message) in [
+        ("checkPhase:: null", "`checkPhase` must be a string"),
+        ("buildSystem:: 'CMake'", "`buildSystem` must be one of"),
+        ("limits:: { second: 3 }", "`limits.second`"),
+    ] {
+        define(
+            &sandbox,
+            &format!("packages.sh.program {{ name:: 'a', src:: tool.src, {fields} }}"),
+        );
+        sandbox.fails(&["eval", "it.drv"], 3, &["error: build.jsonnet:3:", message]);
+    }
+}
+
+#[test]
 fn wrong_type_that_has_worked_only_warns() {
     let sandbox = project("tool { patches:: '' }");
     evaluate(&sandbox, &["warning", "`patches` must be an array"]);

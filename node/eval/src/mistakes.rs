@@ -40,7 +40,11 @@ pub(super) fn warn(session: &Session) {
 pub(super) fn blame(session: &Session, error: EvalError) -> EvalError {
     let is_about_value = matches!(
         *error.fault,
-        Fault::Runtime { .. } | Fault::Value { .. } | Fault::Rule { .. } | Fault::Text { .. }
+        Fault::Runtime { .. }
+            | Fault::Value { .. }
+            | Fault::Rule { .. }
+            | Fault::Text { .. }
+            | Fault::UnknownField { .. }
     );
     if !is_about_value {
         return error;
@@ -54,9 +58,14 @@ pub(super) fn blame(session: &Session, error: EvalError) -> EvalError {
     let message = error.fault.to_string();
     let is_named = |name: &str| message.contains(&format!("`{name}`"));
     let is_in_project = |at: &SourceLocation| session.request.set_key(at.file.as_ref()).is_empty();
-    let mut unknown = settings(&record).filter(Setting::is_unknown);
+    let is_cause = |setting: &Setting<'_>| {
+        let field = &setting.field.name;
+        let is_owner_named = || name_of(&setting.layer.object).is_some_and(|name| is_named(&name));
+        (is_named(field) || message.contains(&format!("`{field}.")))
+            && (setting.is_unknown() || setting.field.is_read && is_owner_named())
+    };
     if !error.at.as_ref().is_some_and(is_in_project)
-        && let Some(named) = unknown.find(|setting| is_named(&setting.field.name))
+        && let Some(named) = settings(&record).find(is_cause)
     {
         return EvalError { at: named.at(), trace: Vec::new(), ..error };
     }

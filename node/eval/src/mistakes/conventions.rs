@@ -31,6 +31,7 @@ const FOR_OTHERS: &[&str] = &[
 pub(super) enum Kind {
     Boolean,
     Text,
+    Script,
     Texts,
     Object,
     Tree,
@@ -49,7 +50,7 @@ pub(super) fn kind(field: &str) -> Option<Kind> {
         "buildSystem" | "description" | "homepage" | "library" | "license" | "mainProgram"
         | "name" | "pkgConfig" | "pkgConfigVersion" | "prebuilt" | "version" => Kind::Text,
         "preparePhase" | "configurePhase" | "buildPhase" | "checkPhase" | "installPhase"
-        | "finishPhase" => Kind::Text,
+        | "finishPhase" => Kind::Script,
         "configureFlags" | "exclude" | "files" | "flags" | "include" | "makeFlags" | "only"
         | "public" => Kind::Texts,
         "access" | "archive" | "config" | "copies" | "edits" | "limits" => Kind::Object,
@@ -79,7 +80,7 @@ impl Kind {
             // Null leaves an optional field out.
             (Self::Text | Self::Object, Val::Null)
             | (Self::Boolean, Val::Bool(_))
-            | (Self::Text, Val::Str(_)) => None,
+            | (Self::Text | Self::Script, Val::Str(_)) => None,
             (Self::Tree, _) if is_handle(value) => None,
             (Self::Texts | Self::Patches | Self::Libraries | Self::Programs, Val::Arr(array)) => {
                 let wrong = array.iter().flatten().find(|member| !self.can_contain(member))?;
@@ -116,7 +117,7 @@ impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Boolean => "a boolean",
-            Self::Text => "a string",
+            Self::Text | Self::Script => "a string",
             Self::Texts => "an array of strings",
             Self::Object => "a plain object",
             Self::Tree => "a source or a derivation, such as `assize.source('src')`",
