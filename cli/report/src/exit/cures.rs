@@ -22,8 +22,8 @@ const SIGNS_OF_ABSENCE: [&str; 9] = [
     "is required",
 ];
 
-/// The beginning of the lines in which CMake mentions what is optional.
-const CMAKE_STATUS: &str = "-- ";
+/// The beginnings of the lines in which CMake and muon mention what may be optional.
+const STATUS_MARKS: [&str; 2] = ["-- ", "warn "];
 
 const SIGNS_OF_THREADS: [&str; 3] = ["failed to spawn thread", "os_pipe", "Failed to create pipe"];
 
@@ -34,20 +34,42 @@ pub(super) fn cure(tail: &str) -> Option<String> {
                 .into(),
         );
     }
+    if tail.lines().any(|line| line.starts_with("files patch: ") && line.contains("not apply")) {
+        return Some(
+            "`/in/patch0` is the first patch; leave the failed one out, and make it again with `--shell=start`"
+                .into(),
+        );
+    }
     let tail = tail.to_lowercase();
     let lines = Vec::from_iter(tail.lines());
     (0..lines.len()).rev().find_map(|position| {
         let line = lines[position];
-        // Most of Autoconf's checks may fail. Only the one before its error has been needed.
         let next = lines.get(position + 1).unwrap_or(&"");
+        if let Some(name) = missing_for_muon(line, next) {
+            return library(&name);
+        }
+        // Most of Autoconf's checks may fail. Only the one before its error has been needed.
         let is_absent = line.ends_with("... no") && next.starts_with("configure: error")
-            || !line.starts_with(CMAKE_STATUS)
+            || !STATUS_MARKS.iter().any(|mark| line.starts_with(mark))
                 && SIGNS_OF_ABSENCE.iter().any(|sign| line.contains(sign));
         match missing_command(line) {
             Some(command) => tool(command),
             None => library(line).filter(|_| is_absent),
         }
     })
+}
+
+/// Returns the library that muon lacks. Only the quoted code after its error has the name.
+fn missing_for_muon(error: &str, code: &str) -> Option<String> {
+    let (place, message) = error.split_once(": error ")?;
+    let prefix = match message {
+        "library not found" => "-l",
+        "required dependency not found" => "",
+        _ => return None,
+    };
+    let column: usize = place.rsplit(':').next()?.parse().ok()?;
+    let argument = code.split_once("| ")?.1.get(column.checked_sub(1)?..)?;
+    Some(format!("{prefix}{}", argument.split('\'').nth(1)?))
 }
 
 /// Returns the command in a complaint of the shell or of make.
@@ -59,6 +81,11 @@ fn missing_command(line: &str) -> Option<&str> {
 
 fn tool(command: &str) -> Option<String> {
     let inputs = match command {
+        "pkg-config" | "pkgconf" => {
+            return Some(format!(
+                "`{command}` comes with the libraries; add those to the package's `dependencies`"
+            ));
+        }
         "bison" | "flex" => "packages.sh.generators".into(),
         _ => TOOLS
             .split(' ')
@@ -101,6 +128,11 @@ mod tests {
             ),
             ("Package 'libpcre2-8', required by 'virtual:world', not found", "pcre2"),
             ("  Could NOT find JPEG (missing: JPEG_LIBRARY JPEG_INCLUDE_DIR)", "libjpeg"),
+            ("meson.build:2:16: error library not found\n  2 | c.find_library('z')", "zlib"),
+            (
+                "meson.build:2:22: error required dependency not found\n  2 | f('zlib', dependency('libpng'))",
+                "libpng",
+            ),
             ("/bin/sh: bzip2: not found", "bzip2"),
             ("make[1]: perl: No such file or directory", "perl"),
             ("./gen: line 3: bison: not found", "sh.generators"),
@@ -114,6 +146,7 @@ mod tests {
         for tail in [
             "cc -Wno-missing-braces a.c -lz",
             "-- Could NOT find PNG",
+            "warn dependency ['zlib'] not found\nerror",
             "checking for zlib.h... no\nerror",
             "error: 'own/png.h' file not found",
         ] {
