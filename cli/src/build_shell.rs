@@ -34,7 +34,7 @@ pub(crate) fn attend(context: &Context, shell: &Opened) -> Result<ExitCode, CliE
         let path = path.display();
         context.tell(&format!("your changes to the source are in `{path}`"));
         context.tell(&output::hint(&format!(
-            "put the file beside your build file, and add `patches+:: [assize.source('{path}')]` to the package"
+            "put the file beside your build file, and append it to the package's `patches`, as in `patches+:: [assize.source('{path}')]`"
         )));
     }
     result

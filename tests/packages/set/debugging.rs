@@ -133,6 +133,36 @@ fn patch_has_new_changed_and_deleted_files() {
 }
 
 #[test]
+fn editor_can_create_a_file() {
+    let sandbox = project("", &[("Makefile", "tool:\n")]);
+    let mut command = sandbox.command(["build", "tool", "--shell=start"]);
+    command.env("VISUAL", "cp src/Makefile");
+    let output = run_with_stdin(command, b"edit new.mk\n");
+    assert!(output.code == 0 && !output.out.contains("the patch"), "{output:?}");
+    assert!(sandbox.script("cat tool.patch").contains("+++ b/new.mk\n@@ -0,0 +1 @@\n+tool:"));
+}
+
+#[test]
+fn shell_names_what_the_patch_cannot_have() {
+    let fields = "preparePhase:: 'echo 2 | tee notes generated'";
+    let sandbox = project(fields, &[("notes", "1\n"), ("old", "1\n")]);
+    let lines = "echo 3 >notes; mv old new; touch empty; changes empty\n";
+    let output = shell(&sandbox, "tool", "buildPhase", lines);
+    for notice in ["changes FILE: new\n", "a step has changed notes", "empty, which is empty"] {
+        assert!(output.out.contains(notice), "{output:?}");
+    }
+}
+
+#[test]
+fn shell_opens_where_a_patch_fails() {
+    let sandbox = project("patches:: [assize.source('old.patch')]", &[("notes", "present\n")]);
+    sandbox.write("old.patch", "--- a/notes\n+++ b/notes\n@@ -1 +1 @@\n-1\n+2\n");
+    sandbox.fails(&["build", "tool"], 100, &["make it again with `--shell=start`"]);
+    let output = shell(&sandbox, "tool", "failure", "cat /in/src/notes\n");
+    assert!(output.code == 0 && output.out.contains("present"), "{output:?}");
+}
+
+#[test]
 fn shell_opens_in_failed_dependency_that_has_no_script() {
     let sandbox = project("", &[("tool.c", MAIN)]);
     let output = shell(&sandbox, "units", "failure", "edit /in/src/tool.c\nstep 1 && ls /out\n");

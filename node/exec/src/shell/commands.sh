@@ -6,7 +6,8 @@
 #   _step_1, _step_2 and so on, the phases, and steps
 #
 # The patch must not have the changes of the steps, which would then be made twice. The directory `a` therefore follows
-# the steps, except for the files in the list `edited`. `b` is a symlink to the tree.
+# the steps, except for the files in the list `edited`. `b` is a symlink to the tree. The list `seen` has the files whose
+# absence from the patch is no news.
 
 unset ENV
 set -- ''
@@ -41,6 +42,8 @@ _ask() {
 # Lists the files of the source that are changed or gone.
 _differing() { _ask compare && /bin/cat "$_state/differing"; }
 
+_list_tree() { /bin/find "$_tree" -type f | /bin/cut -c "$((${#_tree} + 2))-"; }
+
 _follow_steps() {
   local PATH=/bin file
   _differing >/dev/null
@@ -49,12 +52,24 @@ _follow_steps() {
     rm -f "$_state/a/$file"
     [ ! -f "$_tree/$file" ] || cp "$_tree/$file" "$_state/a/$file"
   done <"$_state/differing"
+  _list_tree >"$_state/seen"
   : >"$_state/followed"
+}
+
+# A new file may as well come from a compiler, so only the user can add it.
+_report_new_files() {
+  local PATH=/bin names
+  _list_tree >"$_state/present"
+  # A name from the lists that are given twice is never unique.
+  names=$(command cd "$_state" && sort present seen seen edited edited | uniq -u | sed '6s/.*/and more/; 7,$d' | tr '\n' ' ')
+  [ -z "$names" ] || echo "the patch leaves out new files, unless you run changes FILE: ${names% }" >&2
+  mv "$_state/present" "$_state/seen"
 }
 
 _save() {
   local PATH=/bin file old new
   _differing >>"$_state/edited"
+  _report_new_files
   sort -u "$_state/edited" | while IFS= read -r file; do
     command cd "$_state" || exit
     old=a/$file new=b/$file
@@ -62,7 +77,11 @@ _save() {
     [ -f "$new" ] || new=/dev/null
     diff -u -L "$old" -L "$new" "$old" "$new" >part
     case $(head -c 3 part) in
-      --- | '') cat part ;;
+      ---)
+        cat part
+        [[ "$old" = /dev/null && ! -f "/in/.src/$file" ]] || cmp -s "$old" "/in/.src/$file" ||
+          echo "the patch may not apply, because a step has changed $file before you; use --shell=start" >&2 ;;
+      '') [ "${old#a}" = "${new#b}" ] || echo "the patch leaves out $file, which is empty" >&2 ;;
       *) echo "the patch leaves out $file, which is not text" >&2 ;;
     esac
   done >"$_state/patch"
@@ -94,6 +113,8 @@ edit() {
   local file is_generated
   [ $# -gt 0 ] || { echo 'usage: edit FILE...' >&2 && return 2; }
   for file; do
+    # realpath accepts a missing file only with a directory.
+    case $file in /*) ;; *) file=./$file ;; esac
     file=$(/bin/realpath "$file") || return
     is_generated=
     if [[ -e "$file" && ! -e "/in/.src${file#"$_tree"}" ]]; then

@@ -19,8 +19,8 @@ use store::Store;
 
 use crate::{
     machine::{
-        Call, Error, Project, Result, build::building::BuildOptions, error::extra::ExtraError,
-        single_root,
+        Call, Error, Project, ProjectError, Result, build::building::BuildOptions,
+        error::extra::ExtraError, single_root,
     },
     realise::{self, Failed, RealiseError},
 };
@@ -57,15 +57,48 @@ pub fn open(
     moment: &Moment,
     options: &BuildOptions,
 ) -> Result<Opened> {
-    let (root, mut evaluation) = call.evaluate(project, Some(attribute), Mode::Build)?;
-    let package = single_root(&evaluation, attribute)?.clone();
+    match call.evaluate(project, Some(attribute), Mode::Build) {
+        // The evaluation has read an output, such as the patched source.
+        Err(Error::Failed(failed)) if matches!(failed.error, RealiseError::Build(_)) => {
+            let request = call.request(project, None, Some(attribute), Mode::Build)?;
+            match call.without_builds().evaluate_request(&request) {
+                Err(Error::Project(ProjectError::NotFetched(needed)))
+                    if needed.derivations.get(&failed.derivation).is_some() =>
+                {
+                    open_in(
+                        call,
+                        &request.root,
+                        *needed,
+                        failed.derivation,
+                        &Moment::Failure,
+                        options,
+                    )
+                }
+                _ => Err(Error::Failed(failed)),
+            }
+        }
+        evaluated => {
+            let (root, evaluation) = evaluated?;
+            let build = main_build(&evaluation, single_root(&evaluation, attribute)?.derivation);
+            open_in(call, &root, evaluation, build, moment, options)
+        }
+    }
+}
+
+fn open_in(
+    call: &Call,
+    root: &Path,
+    mut evaluation: Evaluation,
+    mut derivation: DerivationId,
+    mut moment: &Moment,
+    options: &BuildOptions,
+) -> Result<Opened> {
+    let package = evaluation.roots.first().expect("a root needs the derivation").clone();
     let store = call.machine.store()?;
-    let mut derivation = main_build(&evaluation, package.derivation);
-    let mut moment = moment;
     let (build, steps_before) = loop {
         let steps_before = moment.steps_before(&recipe(&evaluation, derivation)?.recipe.steps)?;
         let target = Root { derivation, output: None, ..package.clone() };
-        match build_inputs(call, &store, &root, &mut evaluation, &target, options) {
+        match build_inputs(call, &store, root, &mut evaluation, &target, options) {
             Err(Error::Failed(failed)) if matches!(failed.error, RealiseError::Build(_)) => {
                 (derivation, moment) = (failed.derivation, &Moment::Failure);
             }
