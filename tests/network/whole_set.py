@@ -135,14 +135,20 @@ def hand_over(member, seed, packages):
     seed.report(time.monotonic() - begun)
 
 
-def install(user, seed, package):
-    """Returns False for a library or for data, which are only downloaded."""
-    installed = user.attempt("install", "--yes", package)
-    seed.measure()
-    if installed.returncode:
-        assert re.search("error: .*(program|choose one)", installed.stderr), installed.stderr
-        user.run("fetch", package)
-    return installed.returncode == 0
+def install(user, seed, packages):
+    """Returns the names of the libraries and the data, which are only downloaded."""
+    others, failures = [], []
+    for package in packages:
+        done = user.attempt("install", "--yes", package)
+        if re.search("error: .*(has no main program|packages; choose one)", done.stderr):
+            others.append(package)
+            done = user.attempt("fetch", package)
+        if done.returncode:
+            failures.append(package)
+            print(f"{package}: {done.stderr[-4000:]}", flush=True)
+        seed.measure()
+    assert not failures, failures
+    return others
 
 
 def main(work, stack, only):
@@ -166,11 +172,12 @@ def main(work, stack, only):
     member.stop()
     begun = time.monotonic()
     user.run("join", link, "--yes")
-    programs = sum(install(user, seed, package) for package in packages)
+    others = install(user, seed, packages)
     user.report(time.monotonic() - begun)
     for machine in seed, user:
         assert json.loads(machine.run("--json", "store", "ls"))["data"] == [], f"the {machine.name} has built something"
-    print(f"{len(packages)} packages, {programs} of them programs; the seed has then needed {seed.total}")
+    print(f"installed {len(packages) - len(others)} programs, and downloaded:", *others)
+    print(f"the seed has then needed {seed.total}")
 
 
 signal.signal(signal.SIGTERM, signal.default_int_handler)
