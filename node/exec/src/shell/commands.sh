@@ -6,8 +6,8 @@
 #   _step_1, _step_2 and so on, the phases, and steps
 #
 # The patch must not have the changes of the steps, which would then be made twice. The directory `a` therefore follows
-# the steps, except for the files in the list `edited`. `b` is a symlink to the tree. The list `seen` has the files whose
-# absence from the patch is no news.
+# the steps, except for the files in the list `edited`. `b` is a symlink to the tree. The list `seen` has the files that the
+# steps have left, and the new ones that have been reported.
 
 unset ENV
 set -- ''
