@@ -9,6 +9,9 @@ const END_LINES_MAX: usize = 12;
 /// Maximum length of a kept line, in bytes.
 const LINE_BYTES_MAX: usize = 512;
 
+/// The line that stands for omitted ones.
+const GAP: &str = "…";
+
 /// The form of a report. A later variant is more certain to have the test's own output.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Form {
@@ -59,8 +62,9 @@ impl Finder {
             let lines = self.recent.iter().chain([&line]).cloned().collect();
             self.found = Some(Excerpt::new(Form::Verdict, lines));
         }
-        if self.recent.len() == END_LINES_MAX {
+        if self.recent.len() > END_LINES_MAX {
             self.recent.pop_front();
+            self.recent[0] = GAP.into();
         }
         self.recent.push_back(line);
     }
@@ -68,10 +72,10 @@ impl Finder {
     /// Returns the last lines of the log, after the failed test's output unless they include it.
     pub(crate) fn prepend_to(&self, tail: String) -> String {
         let Some(excerpt) = &self.found else { return tail };
-        let gap = excerpt.has_gap.then(|| String::from("…"));
+        let gap = excerpt.has_gap.then(|| String::from(GAP));
         let lines = excerpt.first.iter().chain(&gap).chain(&excerpt.last).map(String::as_str);
         let lines = Vec::from_iter(lines.filter(|line| !line.is_empty()));
-        if lines.iter().all(|line| tail.contains(line)) {
+        if lines.iter().all(|line| *line == GAP || tail.contains(line)) {
             return tail;
         }
         format!(
@@ -169,7 +173,7 @@ mod tests {
         let found = excerpt(&format!("FAIL: b\n=======\n{numbers}"));
         assert!(found.contains("<11>\n…\n<89>") && found.ends_with("<100>"), "{found}");
         let found = excerpt(&format!("{numbers}not ok 3\n{numbers}"));
-        assert!(found.starts_with("<89>") && found.ends_with("<12>"), "{found}");
+        assert!(found.starts_with("…\n<89>") && found.ends_with("<12>"), "{found}");
         assert_eq!(excerpt(&format!("FAIL {}\n", "x".repeat(9999))).len(), LINE_BYTES_MAX);
     }
 

@@ -1,6 +1,9 @@
 //! The remedies for known symptoms in the end of a failed build's log.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    convert::identity,
+};
 
 /// The headers, linker options and further names of each library in the built-in set.
 const LIBRARIES: &str = include_str!("../../../../packages/provides.json");
@@ -36,27 +39,32 @@ pub(super) fn cure(tail: &str) -> Option<String> {
     }
     if tail.lines().any(|line| line.starts_with("files patch: ") && line.contains("not apply")) {
         return Some(
-            "`/in/patch0` is the first patch; leave the failed one out, and make it again with `--shell=start`"
+            "`/in/patch0` is the first patch; if the source still needs the failed one, leave it out and make it again with `--shell=start`"
                 .into(),
         );
     }
     let tail = tail.to_lowercase();
     let lines = Vec::from_iter(tail.lines());
-    (0..lines.len()).rev().find_map(|position| {
-        let line = lines[position];
-        let next = lines.get(position + 1).unwrap_or(&"");
-        if let Some(name) = missing_for_muon(line, next) {
-            return library(&name);
-        }
-        // Most of Autoconf's checks may fail. Only the one before its error has been needed.
-        let is_absent = line.ends_with("... no") && next.starts_with("configure: error")
-            || !STATUS_MARKS.iter().any(|mark| line.starts_with(mark))
-                && SIGNS_OF_ABSENCE.iter().any(|sign| line.contains(sign));
-        match missing_command(line) {
-            Some(command) => tool(command),
-            None => library(line).filter(|_| is_absent),
-        }
-    })
+    let cures = (0..lines.len())
+        .rev()
+        .map(|position| cure_for_line(lines[position], lines.get(position + 1).unwrap_or(&"")));
+    // The linker and pkg-config list all that they lack. What was missing earlier may be optional.
+    let last_cures = BTreeSet::from_iter(cures.skip_while(Option::is_none).map_while(identity));
+    last_cures.into_iter().reduce(|earlier, cure| format!("{earlier}; {cure}"))
+}
+
+fn cure_for_line(line: &str, next: &str) -> Option<String> {
+    if let Some(name) = missing_for_muon(line, next) {
+        return library(&name);
+    }
+    // Most of Autoconf's checks may fail. Only the one before its error has been needed.
+    let is_absent = line.ends_with("... no") && next.starts_with("configure: error")
+        || !STATUS_MARKS.iter().any(|mark| line.starts_with(mark))
+            && SIGNS_OF_ABSENCE.iter().any(|sign| line.contains(sign));
+    match missing_command(line) {
+        Some(command) => tool(command),
+        None => library(line).filter(|_| is_absent),
+    }
 }
 
 /// Returns the library that muon lacks. Only the quoted code after its error has the name.
@@ -133,12 +141,30 @@ mod tests {
                 "meson.build:2:22: error required dependency not found\n  2 | f('zlib', dependency('libpng'))",
                 "libpng",
             ),
+            (
+                "err required dependency ['zlib'] not found\nmeson.build:2:12: error required dependency not found\n  2 | dependency(name)",
+                "zlib",
+            ),
             ("/bin/sh: bzip2: not found", "bzip2"),
             ("make[1]: perl: No such file or directory", "perl"),
             ("./gen: line 3: bison: not found", "sh.generators"),
         ] {
             assert!(cure(tail).unwrap().contains(&format!("packages.{package}")), "{tail}");
         }
+    }
+
+    #[test]
+    fn all_libraries_of_the_last_complaint_are_named() {
+        let tail =
+            "gmp not found\ncc a.o\nunable to find library -lpng\nunable to find library -lz";
+        let hint = cure(tail).unwrap();
+        assert!(hint.contains("packages.libpng") && hint.contains("packages.zlib"), "{hint}");
+        assert!(!hint.contains("gmp"), "{hint}");
+    }
+
+    #[test]
+    fn pkg_config_comes_with_libraries() {
+        assert!(cure("/bin/sh: pkg-config: not found").unwrap().contains("`dependencies`"));
     }
 
     #[test]
