@@ -45,7 +45,8 @@ function(assize, packages)
 
   // The evaluator warns of any field that nothing reads. These are certain mistakes: other capitals, and the names of Nix.
   local meant = { [std.asciiLower(it)]: it for it in ['buildSystem', 'configureFlags', 'makeFlags'] + [it + 'Phase' for it in phases] } +
-                { [hook + it]: it + 'Phase' for it in phases for hook in ['pre', 'post'] } +
+                { ['pre' + it]: "%sPhase:: '…; ' + super.%sPhase" % [it, it] for it in phases } +
+                { ['post' + it]: it + 'Phase+::' for it in phases } +
                 { buildinputs: 'dependencies', nativebuildinputs: 'inputs', docheck: 'checkPhase', postpatch: 'preparePhase' } +
                 { cmakeflags: 'configureFlags', mesonflags: 'configureFlags' };
   local mistakes(package) = [
@@ -87,11 +88,20 @@ function(assize, packages)
     makeFlags:: [],
     local makeFlags = ['PREFIX=/usr/local', 'prefix=/usr/local'] + this.makeFlags,
     preparePhase:: '',
-    configurePhase:: command('/in/phase configure', this.configureFlags) + '\n',
+    local configurePhase = command('/in/phase configure', this.configureFlags) + '\n',
+    configurePhase:: configurePhase,
     buildPhase:: command('/in/phase build', makeFlags) + '\n',
     checkPhase:: if this.sockets then '' else command('/in/phase check', makeFlags) + '\n',
     installPhase:: command('/in/phase install', makeFlags) + '\n',
     finishPhase:: command('/in/phase finish', [this.installed]) + '\n' + target.finishPhase,
+
+    // The phases get these flags in any case, so the evaluator cannot see when they drop them.
+    whyIgnored:: {
+      local runsConfigure = this.buildSystem == 'make' && this.preparePhase == '' && this.configurePhase == configurePhase,
+      configureFlags: if this.configureFlags != [] && runsConfigure && assize.glob(patched, ['configure']) == [] then
+        'the source has no `configure`; use `makeFlags`, or set `buildSystem`',
+      makeFlags: if this.makeFlags != [] && this.buildSystem == 'meson' then 'Meson runs no make; use `configureFlags`',
+    },
 
     build:: assize.derivation({
       name: this.name,

@@ -70,6 +70,36 @@ fn field_with_a_purpose_gets_no_warning() {
 }
 
 #[test]
+fn flags_that_a_phase_drops_get_a_warning() {
+    let sandbox = project("tool");
+    let warnings = |fields: &str| {
+        // The evaluation of the real tools would download their sources.
+        let tools = "inputs:: { shell: tool.src }, systems:: { make: {}, cmake: {}, meson: {} }";
+        let package = "sh.program { name:: 'a', src:: tool.src, compiler:: { inputs: {} } }";
+        define(&sandbox, &format!("packages {{ sh+: {{ {tools} }} }}.{package} {{ {fields} }}"));
+        evaluate(&sandbox, &[]).err
+    };
+    for (fields, reason) in [
+        ("configureFlags:: ['-DA=1']", "the source has no `configure`"),
+        ("buildSystem:: 'meson', makeFlags+:: ['A=1']", "Meson runs no make"),
+    ] {
+        let warning = warnings(fields);
+        assert!(warning.starts_with("warning: build.jsonnet:3:"), "{warning}");
+        assert!(warning.contains(reason), "{warning}");
+    }
+    for fields in [
+        "configureFlags:: [], makeFlags:: ['A=1']",
+        "configureFlags:: ['-DA=1'], buildSystem:: 'cmake'",
+        "configureFlags:: ['--a'], preparePhase:: './bootstrap'",
+        "configureFlags:: ['--a'], configurePhase:: 'cd unix; ' + super.configurePhase",
+    ] {
+        assert_eq!(warnings(fields), "", "{fields}");
+    }
+    sandbox.write("src/configure", "");
+    assert_eq!(warnings("configureFlags:: ['--a']"), "");
+}
+
+#[test]
 fn wrong_type_is_blamed_on_its_field() {
     let sandbox = project("tool");
     for (fields, message) in [
@@ -96,6 +126,8 @@ fn value_that_the_set_refuses_is_blamed_on_its_field() {
     for (fields, message) in [
         ("checkPhase:: null", "`checkPhase` must be a string"),
         ("buildSystem:: 'CMake'", "`buildSystem` must be one of"),
+        ("postInstall:: 'true'", "use `installPhase+::`"),
+        ("preBuild:: 'true'", "+ super.buildPhase`"),
         ("limits:: { second: 3 }", "`limits.second`"),
     ] {
         define(

@@ -30,7 +30,10 @@ const PREFIX_CHARS_MIN: usize = 3;
 pub(super) fn warn(session: &Session) {
     let record = session.close();
     let warnings = settings(&record).filter_map(|setting| match setting.field.is_read {
-        true => Some(setting.warning(&setting.wrong_type()?.to_string())),
+        true => match setting.wrong_type() {
+            Some(fault) => Some(setting.warning(&fault.to_string())),
+            None => setting.warning_from_package(),
+        },
         false => setting.is_ignored().then(|| setting.warning_of_no_effect()),
     });
     send(warnings);
@@ -208,6 +211,17 @@ impl Setting<'_> {
 
     fn warning(&self, text: &str) -> Warning {
         Warning { at: self.at(), text: text.into() }
+    }
+
+    /// Asks the package whether its build ignores the field, although it has read it.
+    fn warning_from_package(&self) -> Option<Warning> {
+        if !self.is_in_package() || self.is_mentioned() {
+            return None;
+        }
+        let name = &self.field.name;
+        let reasons = self.layer.object.get("whyIgnored".into()).ok()??.as_obj()?;
+        let reason = reasons.get(name.clone()).ok()??.as_str()?;
+        Some(self.warning(&format!("`{name}` has no effect, because {reason}")))
     }
 
     fn warning_of_no_effect(&self) -> Warning {

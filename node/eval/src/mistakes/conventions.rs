@@ -24,6 +24,7 @@ const FOR_OTHERS: &[&str] = &[
     "prebuilt",
     "updates",
     "version",
+    "whyIgnored",
 ];
 
 /// The type of a field.
