@@ -140,6 +140,9 @@ def install(user, seed, packages):
     others, failures = [], []
     for package in packages:
         done = user.attempt("install", "--yes", package)
+        # A program can be in the set both prebuilt and from source.
+        if re.search("error: .* is already installed", done.stderr):
+            done = user.attempt("install", "--yes", package, "--as", package)
         if re.search("error: .*(has no main program|packages; choose one)", done.stderr):
             others.append(package)
             done = user.attempt("fetch", package)
