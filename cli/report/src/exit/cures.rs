@@ -1,9 +1,6 @@
 //! The remedies for known symptoms in the end of a failed build's log.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    convert::identity,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The headers, linker options and further names of each library in the built-in set.
 const LIBRARIES: &str = include_str!("../../../../packages/provides.json");
@@ -45,12 +42,18 @@ pub(super) fn cure(tail: &str) -> Option<String> {
     }
     let tail = tail.to_lowercase();
     let lines = Vec::from_iter(tail.lines());
-    let cures = (0..lines.len())
-        .rev()
-        .map(|position| cure_for_line(lines[position], lines.get(position + 1).unwrap_or(&"")));
+    let cure_at =
+        |position: usize| cure_for_line(lines[position], lines.get(position + 1).unwrap_or(&""));
+    let last = (0..lines.len()).rfind(|position| cure_at(*position).is_some())?;
     // The linker and pkg-config list all that they lack. What was missing earlier may be optional.
-    let last_cures = BTreeSet::from_iter(cures.skip_while(Option::is_none).map_while(identity));
-    last_cures.into_iter().reduce(|earlier, cure| format!("{earlier}; {cure}"))
+    let listed = lines[..last].iter().rev().take_while(|line| reports_absence(line)).count();
+    let cures = BTreeSet::from_iter((last - listed..=last).filter_map(cure_at));
+    Some(Vec::from_iter(cures).join("; "))
+}
+
+fn reports_absence(line: &str) -> bool {
+    !STATUS_MARKS.iter().any(|mark| line.starts_with(mark))
+        && SIGNS_OF_ABSENCE.iter().any(|sign| line.contains(sign))
 }
 
 fn cure_for_line(line: &str, next: &str) -> Option<String> {
@@ -58,9 +61,8 @@ fn cure_for_line(line: &str, next: &str) -> Option<String> {
         return library(&name);
     }
     // Most of Autoconf's checks may fail. Only the one before its error has been needed.
-    let is_absent = line.ends_with("... no") && next.starts_with("configure: error")
-        || !STATUS_MARKS.iter().any(|mark| line.starts_with(mark))
-            && SIGNS_OF_ABSENCE.iter().any(|sign| line.contains(sign));
+    let is_absent =
+        line.ends_with("... no") && next.starts_with("configure: error") || reports_absence(line);
     match missing_command(line) {
         Some(command) => tool(command),
         None => library(line).filter(|_| is_absent),
@@ -155,11 +157,17 @@ mod tests {
 
     #[test]
     fn all_libraries_of_the_last_complaint_are_named() {
-        let tail =
-            "gmp not found\ncc a.o\nunable to find library -lpng\nunable to find library -lz";
+        let tail = "gmp not found\ncc a.o\nunable to find library -lpng\n\
+            unable to find library -lown\nunable to find library -lz";
         let hint = cure(tail).unwrap();
         assert!(hint.contains("packages.libpng") && hint.contains("packages.zlib"), "{hint}");
         assert!(!hint.contains("gmp"), "{hint}");
+    }
+
+    #[test]
+    fn check_and_error_of_autoconf_get_one_cure() {
+        let hint = cure("checking for gmp.h... no\nconfigure: error: gmp is required").unwrap();
+        assert_eq!(hint.matches("packages.libgmp").count(), 1, "{hint}");
     }
 
     #[test]
