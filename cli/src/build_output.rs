@@ -2,16 +2,17 @@
 
 use std::path::PathBuf;
 
-use node::{
-    internal::unpacking::{self, DeliveryError},
-    machine::RequestedOutput,
+use node::machine::{
+    RequestedOutput,
+    build::unpacking::{self, DeliveryError},
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
 use store::Store;
+
+use crate::context::Context;
 
 /// The options that control what happens to the outputs.
 #[derive(clap::Args, Debug)]

@@ -7,15 +7,15 @@ use std::{fs, io, path::PathBuf, process::ExitCode};
 
 use node::{
     build::Failure,
-    internal::shell::{Event, Input, Keyboard, Moment, Opened, phase},
+    machine::build::shell::{Event, Input, Keyboard, Moment, Opened, phase},
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
 
 use self::prompt::Prompt;
+use crate::context::Context;
 
 pub(crate) fn parse_moment(text: &str) -> Result<Moment, std::convert::Infallible> {
     Ok(match text {

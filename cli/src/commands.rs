@@ -2,18 +2,19 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use ::node::internal::{self, Purpose};
+use ::node::machine::{BuildOptions, Call, purpose::Purpose};
 use clap::{
     CommandFactory as _, FromArgMatches as _,
     error::{ContextKind, ContextValue, ErrorKind},
 };
-use protocol::internal::capitals::lowered;
+use protocol::capitals::lowered;
 use report::{
-    Context,
     exit::{self, CliError, Code},
     hints::Hints,
     output::Colour,
 };
+
+use crate::context::Context;
 
 /// Formats the examples at the end of a help text. `tests/cli/help.rs` runs them.
 macro_rules! examples {
@@ -207,15 +208,9 @@ impl Cli {
 
         let json = self.json;
         let context = crate::context::create(self.home, json, self.quiet);
-        let result = context.and_then(|mut context| {
-            context.hints = hints.clone();
-            context.machine.offline = has_flag(matches, "offline");
-            context.machine.reading.no_substitute = has_flag(matches, "no_substitute");
-            let mut call = internal::with_purpose(&context.call(), purpose(&self.command, matches));
-            if let Command::Audit(_) | Command::Node(_) | Command::Watch(_) = self.command {
-                call = call.with_whole_feeds();
-            }
-            context.machine = internal::with_default_call(call);
+        let result = context.and_then(|context| {
+            let call = with_terms(&context.call(), &self.command, matches);
+            let context = context.with_call(call).with_hints(hints.clone());
             check_layout(&self.command, &context)?;
 
             if matches!(self.command, Command::Audit(_)) && context.machine.group()?.is_some() {
@@ -228,6 +223,22 @@ impl Cli {
             Err(error) => error.complete_hint(hints).report(json),
         }
     }
+}
+
+/// Returns a call with the terms that follow from a command and its flags.
+fn with_terms(call: &Call, command: &Command, matches: &clap::ArgMatches) -> Call {
+    let no_substitute = has_flag(matches, "no_substitute");
+    let mut call = call
+        .with_purpose(purpose(command, matches))
+        .with_reading(BuildOptions { no_substitute, ..BuildOptions::default() });
+
+    if has_flag(matches, "offline") {
+        call = call.offline();
+    }
+    if let Command::Audit(_) | Command::Node(_) | Command::Watch(_) = command {
+        call = call.with_whole_feeds();
+    }
+    call
 }
 
 fn purpose(command: &Command, matches: &clap::ArgMatches) -> Purpose {

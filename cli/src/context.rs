@@ -1,17 +1,17 @@
-//! Creates the machine from the user's directories and the embedded packages.
+//! The context of a command, created from the user's directories and the embedded packages.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{ops::Deref, path::PathBuf, sync::Arc};
 
 use node::{
     Machine,
     builtin::Files,
-    internal::with_console,
-    machine::{Builtin, Paths},
+    control::NodeClient,
+    machine::{Builtin, Call, Paths},
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     hints::Hints,
+    network::NOT_SENT,
 };
 
 use crate::terminal::Terminal;
@@ -21,6 +21,53 @@ const BUILTIN: Builtin = Builtin {
     files: Files(include!(concat!(env!("OUT_DIR"), "/packages.rs"))),
     released: include!(concat!(env!("OUT_DIR"), "/sets.rs")),
 };
+
+/// The machine and the global options, with the terms on which the command uses that machine. The
+/// terms are no field of [`report::Context`], because programs construct that type.
+#[derive(Clone)]
+pub(crate) struct Context {
+    shown: report::Context,
+    call: Call,
+}
+
+impl Deref for Context {
+    type Target = report::Context;
+
+    fn deref(&self) -> &report::Context {
+        &self.shown
+    }
+}
+
+impl Context {
+    /// Returns the machine's operations, on the terms of the command.
+    pub(crate) fn call(&self) -> Call {
+        self.call.clone()
+    }
+
+    pub(crate) fn with_call(&self, call: Call) -> Self {
+        let shown = report::Context { machine: call.machine.clone(), ..self.shown.clone() };
+        Self { shown, call }
+    }
+
+    pub(crate) fn with_hints(mut self, hints: Hints) -> Self {
+        self.shown.hints = hints;
+        self
+    }
+
+    /// Returns a context whose own messages ignore `--quiet`.
+    pub(crate) fn loud(&self) -> Self {
+        let mut loud = self.clone();
+        loud.shown.quiet = false;
+        loud
+    }
+
+    /// Says so if new statements stay on this machine, because no node is running.
+    pub(crate) fn tell_if_not_sent(&self) {
+        if NodeClient::connect(self.machine.home()).is_err() {
+            self.tell(NOT_SENT);
+        }
+    }
+}
 
 pub(crate) fn create(home: Option<PathBuf>, json: bool, quiet: bool) -> Result<Context, CliError> {
     with_cache(home, None, json, quiet)
@@ -59,7 +106,8 @@ pub(crate) fn with_cache(
         user_config: directories.map(|directories| directories.config.join("config.jsonnet")),
         executable: std::env::current_exe()?,
     };
-    let terminal = Arc::new(Terminal { json, quiet });
-    let machine = with_console(Machine::new(paths, BUILTIN, terminal.clone()), terminal);
-    Ok(Context { machine, json, quiet, hints: Hints::default() })
+
+    let machine = Machine::new(paths, BUILTIN, Arc::new(Terminal { json, quiet }));
+    let call = Call::new(machine.clone());
+    Ok(Context { shown: report::Context { machine, json, quiet, hints: Hints::default() }, call })
 }

@@ -8,11 +8,12 @@ use protocol::{
     limits,
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     file,
 };
 use store::{Kept, Store};
+
+use crate::context::Context;
 
 /// Maximum number of items that are verified and stored in one batch.
 const BATCH_ITEMS_MAX: usize = 4096;

@@ -7,10 +7,10 @@ use node::{
     profile::Switch,
 };
 use protocol::name::Name;
-use report::{Context, exit::CliError, installed::short, output};
+use report::{exit::CliError, installed::short, output};
 use serde_json::json;
 
-use crate::{args::BuildArgs, confirm::confirm};
+use crate::{args::BuildArgs, confirm::confirm, context::Context};
 
 /// Options for commands that install programs.
 #[derive(clap::Args, Debug)]

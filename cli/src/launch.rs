@@ -13,16 +13,16 @@ use platform::paths::Real as _;
 
 use node::{
     profile::{LAUNCH, LaunchError, Profile},
-    run::{Event, RunError, internal::commands::Commands},
+    run::{Event, RunError, profile::commands::Commands},
 };
 use protocol::name::Name;
 use report::{
-    Context,
     exit::{CliError, Code},
-    internal::refusals,
     output::{self, Colour},
-    program,
+    program, refusals,
 };
+
+use crate::context::Context;
 
 /// The exit codes of a child that has trapped, and of one that could not start.
 const ABORTED: u8 = 134;

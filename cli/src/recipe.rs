@@ -2,14 +2,14 @@
 
 use std::{io, process::Command};
 
-use node::internal::compiler_recipes::Recipe;
+use node::machine::notice::Recipe;
 use report::exit::{CliError, Code};
 
 pub(crate) fn run(recipe: &Recipe) -> Result<(), CliError> {
     std::fs::create_dir_all(&recipe.work)?;
     let directory = recipe.work.with_file_name("");
     let _turn = platform::locks::hold(&directory)?;
-    node::fetch::internal::keep_default_toolchain(&directory).map_err(io::Error::other)?;
+    node::fetch::cargo::keep_default_toolchain(&directory).map_err(io::Error::other)?;
     let status = Command::new("bash")
         .args([&recipe.script, &recipe.work])
         // rustup would run the toolchain that a file in a foreign checkout names.

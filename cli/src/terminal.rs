@@ -10,8 +10,10 @@ use std::{
 use node::{
     driver::NodeEvent,
     eval::BUILD_FILE,
-    internal::{BuildReason, Console, Notice, compiler_recipes::Recipe},
-    machine::{Event, Frontend, Gap},
+    machine::{
+        Event, Frontend, Gap,
+        notice::{BuildReason, Notice, Recipe},
+    },
     realise::Observer,
     release::Judged,
     shell::quote,
@@ -21,8 +23,8 @@ use report::{
     exit::{CliError, Code},
     group,
     installed::FIRST_USE,
-    internal::notices::{self, Message, Weight},
     network::Log,
+    notices::{self, Message, Weight},
     output::{self, Style},
     progress::{Display, Meter},
     releases, verdict,
@@ -160,9 +162,7 @@ impl Frontend for Terminal {
     fn interruption(&self) -> Pin<Box<dyn Future<Output = ()>>> {
         Box::pin(async { _ = tokio::signal::ctrl_c().await })
     }
-}
 
-impl Console for Terminal {
     fn notice(&self, notice: Notice<'_>) {
         // A command that mentions a waiting set may have adopted it a moment before.
         static TOLD: Mutex<BTreeSet<protocol::id::NarHash>> = Mutex::new(BTreeSet::new());
@@ -186,7 +186,7 @@ impl Console for Terminal {
         report::exit::execution_error(failed).report(self.json);
     }
 
-    fn offer(&self, recipe: &Recipe) {
+    fn offer_recipe(&self, recipe: &Recipe) {
         let request = format!("The build needs `{}`. Assize can make it now:", recipe.name);
         let details = ["its own recipe runs outside the sandbox".into()];
         if confirm::ask(self.json, &request, &details).is_ok()

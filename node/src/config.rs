@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use eval::{EvalError, FileUse, Mode, Request};
 use exec::Limits;
 use local::cache::Cache;
-use net::PeerId;
+use net::{Multiaddr, PeerId};
 use platform::paths::Real as _;
 use protocol::name::Name;
 use serde::Deserialize;
@@ -60,14 +60,54 @@ pub enum ConfigError {
     RelativeShare(PathBuf),
 }
 
-/// The settings for builds on and for other machines. They are no fields of [`Config`], because
-/// programs construct that type.
-pub(crate) struct Remote {
+/// Every setting of the file. [`Config`] has only a part of them, because programs construct that
+/// type, so it cannot get further fields.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct WholeConfig {
+    jobs: Option<usize>,
+    limits: Limits,
+    baseline_compiler: Option<bool>,
+    fetch: fetch::Config,
+    attest: Option<bool>,
+    share: Vec<PathBuf>,
+    network: Network,
+    watch: crate::watch::Config,
+    policy: Option<serde_json::Value>,
     pub(crate) executor: Option<cluster::Settings>,
-    pub(crate) builders: BTreeMap<Name, PeerId>,
-    pub(crate) build_for: Vec<PeerId>,
+    builders: BTreeMap<Name, PastedNode>,
+    build_for: Vec<PastedNode>,
     pub(crate) build_unconfined: bool,
-    pub(crate) node: NodeSettings,
+    seed: Seed,
+    alert: Vec<String>,
+}
+
+/// Every setting below `network`, of which [`net::Config`] has a part.
+#[derive(Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+struct Network {
+    listen: Option<Vec<Multiaddr>>,
+    mdns: Option<bool>,
+    external: Vec<Multiaddr>,
+    relay: Option<bool>,
+    relay_rate: Option<u64>,
+    peers_only: bool,
+    upload: Option<u64>,
+}
+
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+struct PastedNode(PeerId);
+
+impl TryFrom<String> for PastedNode {
+    type Error = String;
+
+    fn try_from(id: String) -> Result<Self, String> {
+        protocol::text::pasted(&id)
+            .parse()
+            .map(Self)
+            .map_err(|_| format!("`{id}` is not a node id, as `assize node status` prints it"))
+    }
 }
 
 /// The settings that only a running node reads.
@@ -91,44 +131,55 @@ pub(crate) fn invalid(key: &str, why: impl std::fmt::Display) -> ConfigError {
     ConfigError::Content(serde::de::Error::custom(format!("`{key}`: {why}")))
 }
 
-impl Remote {
-    pub(crate) fn take(settings: &mut Settings) -> Result<Self, ConfigError> {
-        fn take<T: serde::de::DeserializeOwned + Default>(
-            settings: &mut Settings,
-            key: &str,
-        ) -> Result<T, ConfigError> {
-            settings
-                .remove(key)
-                .map_or(Ok(T::default()), serde_json::from_value)
-                .map_err(|error| invalid(key, error))
+impl WholeConfig {
+    /// Checks settings, and adds the defaults.
+    pub(crate) fn from_settings(settings: Settings) -> Result<Self, ConfigError> {
+        let mut value = settings.into();
+        crate::compat::rename_settings(&mut value).map_err(ConfigError::Content)?;
+        let whole: Self = serde_path_to_error::deserialize(value)
+            .map_err(|error| invalid(&error.path().to_string(), error.inner()))?;
+
+        if let Some(path) = whole.share.iter().find(|path| path.is_relative()) {
+            return Err(ConfigError::RelativeShare(path.clone()));
         }
-        let node = |key, id: String| {
-            protocol::text::pasted(&id).parse().map_err(|_| {
-                invalid(key, format!("`{id}` is not a node id, as `assize node status` prints it"))
-            })
-        };
-        let builders: BTreeMap<Name, String> = take(settings, "builders")?;
-        let build_for: Vec<String> = take(settings, "buildFor")?;
-        let network = settings.get_mut("network").and_then(serde_json::Value::as_object_mut);
-        let relay_rate = network.map_or(Ok(None), |network| take(network, "relayRate"))?;
-        let seed: Seed = take(settings, "seed")?;
-        Ok(Self {
-            node: NodeSettings {
-                seed_bytes: seed.bytes,
-                relay_rate,
-                alert: take(settings, "alert")?,
-            },
-            executor: take(settings, "executor")?,
-            build_unconfined: take(settings, "buildUnconfined")?,
-            builders: builders
-                .into_iter()
-                .map(|(name, id)| Ok((name, node("builders", id)?)))
-                .collect::<Result<_, _>>()?,
-            build_for: build_for
-                .into_iter()
-                .map(|id| node("buildFor", id))
-                .collect::<Result<_, _>>()?,
-        })
+        if whole.jobs == Some(0) || whole.watch.jobs == 0 {
+            return Err(ConfigError::NoJobs);
+        }
+        Ok(whole)
+    }
+
+    pub(crate) fn config(&self) -> Config {
+        let Network { listen, mdns, external, relay, peers_only, upload, relay_rate: _ } =
+            self.network.clone();
+        Config {
+            jobs: self.jobs,
+            limits: self.limits,
+            baseline_compiler: self.baseline_compiler,
+            fetch: self.fetch.clone(),
+            attest: self.attest,
+            share: self.share.clone(),
+            network: net::Config { listen, mdns, external, relay, peers_only, upload },
+            watch: self.watch.clone(),
+            policy: self.policy.clone(),
+        }
+    }
+
+    pub(crate) fn node(&self) -> NodeSettings {
+        NodeSettings {
+            seed_bytes: self.seed.bytes,
+            relay_rate: self.network.relay_rate,
+            alert: self.alert.clone(),
+        }
+    }
+
+    /// Returns the nodes that build for this machine.
+    pub(crate) fn builders(&self) -> BTreeMap<Name, PeerId> {
+        self.builders.iter().map(|(name, node)| (name.clone(), node.0)).collect()
+    }
+
+    /// Returns the nodes for which this machine builds.
+    pub(crate) fn build_for(&self) -> Vec<PeerId> {
+        self.build_for.iter().map(|node| node.0).collect()
     }
 }
 
@@ -187,19 +238,8 @@ impl Config {
     }
 
     /// Checks settings, and adds the defaults.
-    pub fn from_settings(mut settings: Settings) -> Result<Self, ConfigError> {
-        Remote::take(&mut settings)?;
-        let mut value = settings.into();
-        crate::compat::rename_settings(&mut value).map_err(ConfigError::Content)?;
-        let config = serde_json::from_value::<Self>(value).map_err(ConfigError::Content)?;
-        if let Some(path) = config.share.iter().find(|path| path.is_relative()) {
-            return Err(ConfigError::RelativeShare(path.clone()));
-        }
-        match config.jobs {
-            Some(0) => Err(ConfigError::NoJobs),
-            _ if config.watch.jobs == 0 => Err(ConfigError::NoJobs),
-            _ => Ok(config),
-        }
+    pub fn from_settings(settings: Settings) -> Result<Self, ConfigError> {
+        Ok(WholeConfig::from_settings(settings)?.config())
     }
 
     /// Returns `true` if builds are signed by default.

@@ -16,10 +16,9 @@ mod builders;
 pub mod compat;
 pub mod config;
 pub mod evidence;
-#[doc(hidden)]
-pub mod internal;
 pub mod machine;
-mod namesake;
+#[doc(hidden)]
+pub mod namesake;
 mod notices;
 pub mod provenance;
 pub mod realise;
@@ -27,13 +26,15 @@ pub mod rebuild;
 pub mod release;
 pub mod running;
 pub mod schedule;
-mod set_updates;
+#[doc(hidden)]
+pub mod set_updates;
 pub mod sets;
 mod setup;
 pub mod substitute;
 pub mod supplier;
 pub mod template;
-mod tools;
+#[doc(hidden)]
+pub mod tools;
 pub mod watch;
 
 #[doc(inline)]
@@ -49,6 +50,12 @@ pub use {
     platform::{confine, shell},
     run,
     run::{profile, program},
+};
+#[doc(hidden)]
+pub use {
+    bom,
+    exec::probe,
+    local::{records, staging},
 };
 
 /// Executes actions. The rest of `exec` exposes wasmtime, and is meant only for `run`.

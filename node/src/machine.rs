@@ -16,21 +16,31 @@
 //! `examples/build.rs` is a complete program.
 
 // The subjects.
-pub(crate) mod build;
-pub(crate) mod group;
-pub(crate) mod inspect;
-pub(crate) mod install;
-pub(crate) mod project;
-pub(crate) mod release;
-pub(crate) mod votes;
+#[doc(hidden)]
+pub mod build;
+#[doc(hidden)]
+pub mod group;
+#[doc(hidden)]
+pub mod inspect;
+#[doc(hidden)]
+pub mod install;
+#[doc(hidden)]
+pub mod project;
+#[doc(hidden)]
+pub mod release;
+#[doc(hidden)]
+pub mod votes;
 
 // The parts that all subjects use.
-pub(crate) mod console;
-pub(crate) mod error;
+#[doc(hidden)]
+pub mod error;
 mod frontend;
-pub(crate) mod notice;
-pub(crate) mod package_name;
-pub(crate) mod purpose;
+#[doc(hidden)]
+pub mod notice;
+#[doc(hidden)]
+pub mod package_name;
+#[doc(hidden)]
+pub mod purpose;
 pub(crate) mod request;
 mod settings;
 mod store_files;
@@ -90,9 +100,8 @@ pub use self::{
     },
     worker::worker,
 };
-use self::{console::Console, notice::Notice, request::Request};
+use self::{notice::Notice, request::Request};
 pub use crate::compat::call_request::CallRequest;
-use crate::compat::notices::AsText;
 pub use local::ignored::Gap;
 
 /// The files that a [`Machine`] uses. All paths are absolute.
@@ -149,7 +158,6 @@ pub struct Machine {
     paths: Paths,
     builtin: Builtin,
     frontend: Arc<dyn Frontend>,
-    console: Arc<dyn Console>,
     config_file: PathBuf,
     cache: Arc<OnceLock<Cache>>,
     /// The temporary node. All clones share it, because a second node would have the same peer id.
@@ -179,7 +187,6 @@ impl Machine {
             defaults: Request::default(),
             paths,
             builtin,
-            console: Arc::new(AsText(frontend.clone())),
             frontend,
             config_file,
             cache: Arc::default(),
@@ -190,15 +197,7 @@ impl Machine {
     /// Returns a clone for background work, which shows nothing and cannot be interrupted.
     #[must_use]
     pub fn unattended(&self) -> Self {
-        Self {
-            frontend: Arc::new(Unattended),
-            console: Arc::new(AsText(Arc::new(Unattended))),
-            ..self.clone()
-        }
-    }
-
-    pub(crate) fn with_console(self, both: Arc<impl Frontend + Console + 'static>) -> Self {
-        Self { frontend: both.clone(), console: both, ..self }
+        Self { frontend: Arc::new(Unattended), ..self.clone() }
     }
 
     pub fn paths(&self) -> &Paths {
@@ -215,7 +214,7 @@ impl Machine {
     }
 
     fn tell(&self, notice: Notice<'_>) {
-        self.console.notice(notice);
+        self.frontend.notice(notice);
     }
 }
 

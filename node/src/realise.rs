@@ -24,7 +24,7 @@ use std::{
 };
 
 use attest::{AttestError, Attested, Attester, Retractions, sharing};
-use bom::internal::graph::foreign_registry;
+use bom::graph::foreign_registry;
 use eval::Derivations;
 use exec::{BuildError, Builder, Limits};
 use fetch::FetchError;
@@ -41,7 +41,7 @@ use protocol::{
     nar,
     output::{Output, Outputs},
 };
-use store::{Fact, LookupError, Realisation, Store, internal::failed};
+use store::{Fact, LookupError, Realisation, Store, failed};
 use tokio::{sync::Semaphore, task::JoinSet};
 use trust::verdict::Verdict;
 
@@ -733,7 +733,7 @@ fn obtain(
     let mut is_by_hash = false;
     let mut progress = |progress| {
         if let fetch::Progress::Trying { location } = &progress {
-            is_by_hash = fetch::internal::origin::is_by_hash(location);
+            is_by_hash = fetch::origin::is_by_hash(location);
         }
         observer.on_event(id, Event::Fetching(progress));
     };

@@ -28,7 +28,7 @@ use trust::{group::Document, release::Version};
 use crate::release::{self, Reference};
 
 /// The name of the lock file in a project's root directory.
-pub const LOCK_FILE: &str = access::internal::LOCK_FILE;
+pub const LOCK_FILE: &str = access::pins::LOCK_FILE;
 
 /// The version of the lock file's format.
 const FORMAT: u32 = 1;

@@ -13,7 +13,8 @@ use mirror::{Mirrors, Wanted};
 use net::{
     control::{ControlError, NodeClient},
     driver::DownloadState,
-    internal::{Handle, Unavailable},
+    handle::Handle,
+    query::Unavailable,
 };
 use protocol::{id::NarHash, limits::PIECE_BYTES, output::Output, sri::Sri};
 use replication::DownloadError;

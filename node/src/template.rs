@@ -190,7 +190,7 @@ pub(crate) fn for_sources(directory: &Path, name: &Name) -> Option<Template> {
 }
 
 fn versioned(text: &str, directory: &Path) -> String {
-    local::internal::tagged_version(directory)
+    local::ignored::git::tagged_version(directory)
         .map_or(text.into(), |version| text.replace("0.1.0", &version))
 }
 

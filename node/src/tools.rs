@@ -11,19 +11,19 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use mirror::internal::Invitation;
+use mirror::invitation::Invitation;
 use protocol::{id::NarHash, name::Name, plain::escape_line};
-use run::internal::projects::generation_name;
+use run::profile::projects::generation_name;
 use serde::Serialize;
 
 pub use self::files::Stored;
 use crate::sets::Pin;
 
 /// The file that marks the top of a project. In format 1, it has all pins.
-pub const FILE: &str = access::internal::TOOLS_FILE;
+pub const FILE: &str = access::pins::TOOLS_FILE;
 
 /// The directory beside [`FILE`], with one file for each tool.
-pub const DIRECTORY: &str = access::internal::TOOLS_DIRECTORY;
+pub const DIRECTORY: &str = access::pins::TOOLS_DIRECTORY;
 
 #[derive(Clone, PartialEq)]
 pub struct Tools {

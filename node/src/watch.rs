@@ -17,7 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::{internal::audience::Audience, judgement::TrustStateError};
+use attest::{audience::Audience, judgement::TrustStateError};
 use exec::{Limits, Progress};
 use protocol::{glob::Glob, id::ActionId, key::AttesterKey, name::Name, time::Time};
 use serde::Deserialize;

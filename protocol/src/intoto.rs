@@ -5,7 +5,8 @@
 //! key, so only the attester can create it. The signature has its own context, so it can never pass
 //! as the signature of a feed entry.
 
-pub(crate) mod parts;
+#[doc(hidden)]
+pub mod parts;
 
 use serde_json::Value;
 

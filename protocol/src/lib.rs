@@ -41,6 +41,8 @@
 #![warn(missing_docs)]
 
 pub mod action;
+#[doc(hidden)]
+pub mod capitals;
 pub mod compat;
 pub mod derivation;
 pub mod encode;
@@ -51,8 +53,6 @@ pub mod format;
 pub mod glob;
 pub mod graph;
 pub mod id;
-#[doc(hidden)]
-pub mod internal;
 pub mod intoto;
 pub mod json;
 pub mod key;
@@ -66,10 +66,15 @@ pub mod plain;
 pub mod rebuild_request;
 mod recipe;
 pub mod release;
+#[doc(hidden)]
+pub mod secret;
 pub mod site;
-mod spelling;
+#[doc(hidden)]
+pub mod spelling;
 pub mod sri;
 pub mod statement;
+#[doc(hidden)]
+pub mod swarm;
 pub mod text;
 pub mod ticket;
 pub mod time;

@@ -68,7 +68,7 @@ pub fn pasted(text: &str) -> String {
     };
     let text = String::from_iter(text.chars().filter(|character| !is_added(character)));
     let marks = ['<', '(', ')', '\'', '"', '`', '‘', '’', '“', '”', '„', '.', ',', ';'];
-    crate::internal::capitals::lowered(text.trim_matches(marks))
+    crate::capitals::lowered(text.trim_matches(marks))
 }
 
 #[cfg(test)]

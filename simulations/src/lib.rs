@@ -27,8 +27,6 @@ pub mod builds;
 mod disk;
 mod faults;
 pub mod figures;
-#[doc(hidden)]
-pub mod internal;
 pub mod invariants;
 mod judge;
 pub mod measures;
@@ -38,6 +36,8 @@ mod notary;
 pub mod plot;
 pub mod scenario;
 pub mod seed;
+#[doc(hidden)]
+pub mod swarm;
 pub mod trace;
 pub mod variant;
 pub mod world;

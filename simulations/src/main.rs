@@ -18,8 +18,8 @@ use std::{
 use clap::{Parser, Subcommand};
 use simulations::{
     figures::{Extent, Figure},
-    internal::swarm,
     scenario::{Scenario, ScenarioError},
+    swarm,
     trace::Trace,
     variant::Variant,
     world::{Failure, Report, World},

@@ -32,6 +32,29 @@ const TEMP_AGE_MIN: Duration = Duration::from_secs(24 * 3600);
 /// set.
 const PARTIAL_AGE_MIN: Duration = Duration::from_secs(7 * 24 * 3600);
 
+#[doc(hidden)]
+impl Store {
+    /// Returns all archives in the store.
+    pub fn archives(&self) -> Result<Vec<ArchiveInfo>, DiskError> {
+        let (archives, _) = self.nars_here()?;
+        Ok(archives)
+    }
+
+    /// Removes archives, unless they have been pinned or installed in the meantime. Like a garbage
+    /// collection, this fails with [`LookupError::InUse`] while a command or a build uses the store.
+    pub fn evict(&self, nars: &[NarHash]) -> Result<(), LookupError> {
+        let in_use = FileLock::open(self.home.clients_lock())?;
+        if !in_use.try_lock(Access::Exclusive)? {
+            return Err(LookupError::InUse);
+        }
+        let roots = self.roots()?;
+        for nar in nars.iter().filter(|nar| !roots.contains(nar)) {
+            self.unlink_nar(nar)?;
+        }
+        Ok(())
+    }
+}
+
 impl Store {
     /// Removes archives that are not pinned, installed or in [`GcOptions::keep`]. Also removes
     /// unused logs and temporary files.

@@ -40,21 +40,21 @@ mod client;
 mod client_error;
 mod connections;
 mod conversion;
-mod cores;
+#[doc(hidden)]
+pub mod cores;
 mod disk;
 mod entries;
 mod error;
 mod fact;
 mod facts;
-mod failed;
+#[doc(hidden)]
+pub mod failed;
 mod feeds;
 mod forget;
 mod gc;
 mod home;
 mod index;
 mod index_update;
-#[doc(hidden)]
-pub mod internal;
 mod journal;
 mod layout;
 mod link;
@@ -71,7 +71,8 @@ mod power;
 mod report;
 pub mod roots;
 mod serve;
-mod shared;
+#[doc(hidden)]
+pub mod shared;
 mod signed_heads;
 pub mod socket;
 mod unpack;

@@ -50,7 +50,7 @@ const HASH_BYTES: usize = 32;
 pub struct Partial {
     nar: NarHash,
     size: u64,
-    pub(crate) file: File,
+    file: File,
     part: PathBuf,
     pieces: Mutex<Pieces>,
     /// Locked during writes. The kernel lets only one thread at a time write to a file. Without
@@ -147,6 +147,12 @@ impl Store {
 }
 
 impl Partial {
+    /// Returns the file, for reading the pieces that have arrived.
+    #[doc(hidden)]
+    pub fn file(&self) -> &File {
+        &self.file
+    }
+
     /// Returns the hash of the archive.
     pub fn nar(&self) -> &NarHash {
         &self.nar

@@ -8,10 +8,10 @@
 use std::{
     fs::{File, OpenOptions},
     io,
-    path::Path,
+    path::{Path, PathBuf},
 };
 
-use protocol::id::{ActionId, NarHash};
+use protocol::id::{ActionId, GroupId, NarHash};
 
 use crate::{
     DiskError, Store,
@@ -56,6 +56,32 @@ impl Store {
 pub fn count_shared_actions(home: &Path) -> Result<usize, DiskError> {
     let all = disk::list(&Home::new(home).shared)?;
     Ok(all.iter().filter_map(|entry| marks::parse::<ActionId>(&entry.file_name())).count())
+}
+
+/// Makes everything private that the store in `home` has shared within a private group.
+pub fn withhold(home: &Path, group: &GroupId) -> Result<(), DiskError> {
+    move_marks(&Home::new(home).shared, &withheld(home, group))
+}
+
+/// Undoes [`withhold`], after the store has joined the group again.
+pub fn share_again(home: &Path, group: &GroupId) -> Result<(), DiskError> {
+    move_marks(&withheld(home, group), &Home::new(home).shared)
+}
+
+fn withheld(home: &Path, group: &GroupId) -> PathBuf {
+    marks::path(home, group).with_extension("withheld")
+}
+
+fn move_marks(from: &Path, to: &Path) -> Result<(), DiskError> {
+    if !from.exists() {
+        return Ok(());
+    }
+    disk::create_dir(to)?;
+    for mark in disk::list(from)? {
+        platform::files::rename(mark.path(), to.join(mark.file_name()))
+            .context("move", &mark.path())?;
+    }
+    sync_dir(to).and_then(|()| sync_dir(from))
 }
 
 #[cfg(test)]

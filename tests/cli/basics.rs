@@ -115,7 +115,7 @@ fn two_users_get_the_same_hashes() {
             ("LC_ALL", "tr_TR.UTF-8"),
             ("TZ", "Asia/Kathmandu"),
             ("USER", "somebody"),
-            (platform::internal::STRICT, "1"),
+            (platform::process::STRICT, "1"),
         ]);
     command.env("HOME", shared_path("home"));
     if can_switch {

@@ -384,7 +384,7 @@ fn worker_enters_sandbox_without_environment() {
     }
     assert!(read("status").expect("the worker runs").contains("\nNoNewPrivs:\t1\n"));
     // Users never set this variable, so their workers get none.
-    let strict = format!("{}=1\0", platform::internal::STRICT);
+    let strict = format!("{}=1\0", platform::process::STRICT);
     assert_eq!(read("environ").expect("the worker runs"), strict);
     child.kill().expect("a process");
     child.wait().expect("a process");

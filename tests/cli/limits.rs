@@ -32,7 +32,7 @@ const CONSTANTS: &str = "
     node/attest/src/key FILE_BYTES_MAX
     cli/src/passphrase PASSPHRASE_BYTES_MAX
     cli/src/commands/key/backup SETTINGS_BYTES_MAX
-    node/attest/src/internal/envelope BUNDLE_BYTES_MAX
+    node/attest/src/envelope BUNDLE_BYTES_MAX
     node/cluster/src/server FILE_BYTES_MAX
     cli/web/src/site/manual FILE_BYTES_MAX
     cli/web/src/site/manual TOTAL_BYTES_MAX

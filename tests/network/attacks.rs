@@ -29,8 +29,8 @@ use protocol::{
     statement::{Attestation, Body, Platform, Signed, Statement},
 };
 use replication::{
-    internal::peering::{INCOMING_PEERS_MAX, PEERS_PER_ADDRESS_MAX},
     limits::{UNKNOWN_BYTES_MAX, UNKNOWN_FEED_BYTES_MAX, UNKNOWN_RATE},
+    peering::{INCOMING_PEERS_MAX, PEERS_PER_ADDRESS_MAX},
 };
 use tests::{
     hostile::{HostilePeer, Keypair, Responses},

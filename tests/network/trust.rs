@@ -55,7 +55,7 @@ impl Workspace {
             .env("ASSIZE", env!("CARGO_BIN_EXE_assize"))
             .env("ASSIZE_HOME", self.path(person))
             .env("ASSIZE_CACHE", self.path("cache"))
-            .env(platform::internal::STRICT, "1")
+            .env(platform::process::STRICT, "1")
             .output()
             .unwrap();
         CommandOutput {

@@ -244,7 +244,7 @@ pub fn message(data: &[u8]) -> bool {
     // No message has two types, because even a `heads` request and a `heads` response have
     // different lengths.
     assert!(written.len() <= 1);
-    let swarm = protocol::internal::swarm::Message::from_bytes(data);
+    let swarm = protocol::swarm::Message::from_bytes(data);
     swarm.inspect(|message| assert_eq!(message.to_bytes(), data)).is_ok() || !written.is_empty()
 }
 
@@ -849,7 +849,7 @@ pub fn bundle(data: &[u8]) -> bool {
 
 /// Asserts that valid frames from a worker do not change when they are decoded and encoded again.
 pub fn frames(data: &[u8]) -> bool {
-    let Ok(frames) = node::internal::probe::frames(data) else { return false };
+    let Ok(frames) = node::probe::frames(data) else { return false };
     let mut again = Vec::new();
     for (kind, content) in frames {
         again.push(kind);
@@ -863,8 +863,8 @@ pub fn frames(data: &[u8]) -> bool {
 
 /// Asserts that a valid evaluation result round-trips through encoding and decoding.
 pub fn answer(data: &[u8]) -> bool {
-    let Ok(again) = eval::internal::probe::answer(data) else { return false };
-    assert_eq!(eval::internal::probe::answer(&again).ok().as_ref(), Some(&again));
+    let Ok(again) = eval::probe::answer(data) else { return false };
+    assert_eq!(eval::probe::answer(&again).ok().as_ref(), Some(&again));
     true
 }
 
@@ -884,8 +884,7 @@ pub fn paths(data: &[u8]) -> bool {
     let scratch = scratch();
     let file = scratch.path().join("nar");
     std::fs::write(&file, archive).expect("an archive");
-    let mounted =
-        node::internal::probe::Mounted::open(&file).expect("the reader accepted the archive");
+    let mounted = node::probe::Mounted::open(&file).expect("the reader accepted the archive");
     let is_symlink = |id: NodeId| matches!(index.node_of(id), Node::Symlink { .. });
     let mut accepted = false;
     for follow in [false, true] {
@@ -924,7 +923,7 @@ fn is_directory(index: &Index, id: NodeId) -> bool {
 /// Asserts that every detected import is at the position of an `import` keyword.
 pub fn jsonnet(data: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(data) else { return false };
-    let Ok(imports) = eval::internal::probe::imports(text) else { return false };
+    let Ok(imports) = eval::probe::imports(text) else { return false };
     let mut next_offset = 0;
     for (_, at) in imports {
         assert!(at >= next_offset && text.as_bytes()[at..].starts_with(b"import"), "byte {at}");
@@ -939,7 +938,7 @@ pub fn index_page(data: &[u8]) -> bool {
     // If the page happens to contain the password, finding it in a URL is not a leak.
     let may_contain_secret =
         data.contains(&b'\\') || data.windows(6).any(|window| window == b"secret");
-    let urls = fetch::internal::probe::index_page(data);
+    let urls = fetch::probe::index_page(data);
     for url in &urls {
         assert!(url.starts_with("https://") || url.starts_with("http://"), "{url}");
         if may_contain_secret {

@@ -35,7 +35,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use platform::internal::STRICT;
+use platform::process::STRICT;
 use serde_json::Value;
 pub use skip::skip;
 

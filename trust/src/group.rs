@@ -6,7 +6,8 @@
 
 mod chain;
 mod document;
-pub(crate) mod terms;
+#[doc(hidden)]
+pub mod terms;
 
 use protocol::{format::Newer, key::AttesterKey, name::Name};
 

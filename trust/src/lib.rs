@@ -33,8 +33,6 @@ pub mod coalition;
 mod compat;
 pub mod date;
 pub mod group;
-#[doc(hidden)]
-pub mod internal;
 pub mod key_status;
 pub mod ledger;
 pub mod limits;
@@ -45,5 +43,7 @@ pub mod rebuild;
 pub mod release;
 pub mod resolve;
 pub mod roster;
+#[doc(hidden)]
+pub mod turns;
 pub mod verdict;
 mod voter_index;

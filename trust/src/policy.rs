@@ -15,7 +15,8 @@
 
 mod compile;
 mod rule;
-pub(crate) mod words;
+#[doc(hidden)]
+pub mod words;
 
 use std::{fmt, ops::Index, time::Duration};
 

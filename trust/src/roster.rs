@@ -18,10 +18,10 @@ use std::{
 };
 
 use protocol::{
-    internal::spelling,
     key::{AttesterKey, KeyError},
     limits::LATEST_TIME,
     name::{Name, NameError},
+    spelling,
 };
 use serde::{Deserialize, Deserializer, Serialize, de};
 

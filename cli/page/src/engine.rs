@@ -14,13 +14,15 @@ use protocol::id::NarHash;
 use sandbox::{
     errno::Abort,
     execution::{Engine, LoadError, read_module},
-    internal::requests::{self, Request},
     memory::Memory as _,
     module::{self, Refused},
     rewrite::{is_own_trap, rewrite},
     spawn::{self, SpawnError},
     vfs::{Id, Vfs},
-    wasi::{End, Guest},
+    wasi::{
+        End, Guest,
+        requests::{self, Request},
+    },
 };
 
 use crate::host::{self, GuestMemory};

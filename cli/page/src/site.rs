@@ -148,7 +148,7 @@ impl Site {
             })
         };
         let voters = Value::from_iter(roster.iter().map(voter));
-        let rules = trust::internal::words::rules(policy);
+        let rules = trust::policy::words::rules(policy);
         Ok(json!({ "voters": voters, "rules": rules, "warnings": warnings }))
     }
 

@@ -1,7 +1,7 @@
 //! Says what a reproduced output rests on.
 
 use node::{
-    internal::verifying::{Basis, InputKind, OpaqueInput, Uncompiled},
+    machine::release::verifying::{Basis, InputKind, OpaqueInput, Uncompiled},
     release::Judged,
 };
 use protocol::plain::escape_line;

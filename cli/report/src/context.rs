@@ -14,7 +14,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// Returns the machine's operations, on the terms of the command.
+    /// Returns the machine's operations, on the terms in its public fields.
     pub fn call(&self) -> Call {
         self.machine.default_call()
     }

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use node::internal::Staging;
+use node::staging::Staging;
 use platform::files::{Readers, temporary_in};
 
 use crate::{

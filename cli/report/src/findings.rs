@@ -3,9 +3,11 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use node::{
-    internal::listings::{self, Label},
     judgement::{TrustState, displayed_name},
-    machine::Call,
+    machine::{
+        Call,
+        votes::listings::{self, Label},
+    },
 };
 use protocol::{id::ActionId, name::Name};
 use serde::Serialize;

@@ -3,19 +3,18 @@
 use std::fmt;
 
 use node::{
-    attest::internal::news::Obstacle,
+    attest::news::Obstacle,
     machine::Standing,
-    mirror::{Fault, internal::Invitation},
+    mirror::{Fault, invitation::Invitation},
 };
-use protocol::{internal::secret::Secret, key::AttesterKey, name::Name, plain::escape_line};
+use protocol::{key::AttesterKey, name::Name, plain::escape_line, secret::Secret};
 use serde::Serialize;
 use serde_json::{Value, json};
 use trust::{
     coalition::{Exposure, who_can_fool},
     date::Day,
     group::{Document, PackageSet},
-    internal::words,
-    policy::Policy,
+    policy::{Policy, words},
 };
 
 use crate::{
@@ -49,7 +48,8 @@ impl fmt::Display for Admins {
 }
 
 /// Describes the policy of a document in words, with one line for each part.
-pub(crate) fn rules(document: &Document) -> Vec<String> {
+#[doc(hidden)]
+pub fn rules(document: &Document) -> Vec<String> {
     let policy = Policy::compile(&document.terms().policy, document.members(), 0)
         .expect("parsing a document checks this");
     words::rules(&policy).iter().map(|rule| escape_line(rule)).collect()
@@ -108,7 +108,7 @@ fn settings(document: &Document) -> Vec<String> {
     }));
     // The fingerprint shows a change of the secret, and does not reveal it.
     let fingerprint = |secret: Secret| Secret::derive(&secret.0).to_text();
-    let fingerprint = trust::internal::secret(document).map(fingerprint);
+    let fingerprint = document.secret().map(fingerprint);
     lines.extend(
         fingerprint
             .map(|text| format!("private   for the holders of the link; fingerprint {text:.8}")),
@@ -290,7 +290,10 @@ fn listed_link(document: &Document) -> Invitation {
     Invitation::new(document, None, nodes.collect())
 }
 
-pub(crate) fn describe_with(
+/// Like [`describe`], with the builders' standings, and a link that also has the nodes
+/// which the store has found.
+#[doc(hidden)]
+pub fn describe_with(
     standing: &Standing,
     policy: &Policy,
     link: &Invitation,
@@ -338,4 +341,12 @@ pub fn to_json(standing: &Standing) -> Value {
         "members": Value::from_iter(members),
         "mirrors": Value::from_iter(mirrors),
     })
+}
+
+/// Like [`to_json`], with a link that also has the nodes which the store has found.
+#[doc(hidden)]
+pub fn to_json_with(standing: &Standing, link: &Invitation) -> Value {
+    let mut json = to_json(standing);
+    json["link"] = link.to_string().into();
+    json
 }

@@ -1,7 +1,7 @@
 //! Describes installed programs.
 
 use node::{
-    internal::PackageName,
+    machine::package_name::PackageName,
     profile::{Installed, Selection},
 };
 use protocol::{name::Name, plain::escape_line};

@@ -7,36 +7,45 @@
 //! ```
 #![forbid(unsafe_code)]
 
-mod bases;
+#[doc(hidden)]
+pub mod bases;
 pub mod comparison;
 pub mod compat;
 mod context;
 pub mod disputes;
+#[doc(hidden)]
+pub mod duties;
 pub mod exit;
 pub mod file;
-mod findings;
+#[doc(hidden)]
+pub mod findings;
 pub mod group;
 pub mod hints;
 pub mod installed;
-#[doc(hidden)]
-pub mod internal;
 pub mod log_file;
-mod namesakes;
+#[doc(hidden)]
+pub mod namesakes;
 pub mod network;
-mod notices;
+#[doc(hidden)]
+pub mod notices;
 pub mod output;
-mod packages;
+#[doc(hidden)]
+pub mod packages;
 pub mod policy;
 pub mod program;
 pub mod progress;
 pub mod provenance;
 pub mod rebuild;
-mod refusals;
+#[doc(hidden)]
+pub mod refusals;
 pub mod releases;
-mod setups;
-mod standings;
+#[doc(hidden)]
+pub mod setups;
+#[doc(hidden)]
+pub mod standings;
 pub mod statements;
-mod updates;
+#[doc(hidden)]
+pub mod updates;
 pub mod verdict;
 
 pub use context::Context;

@@ -1,7 +1,7 @@
 //! Describes how a build differs from another one of its name.
 
 use difference::{Difference, Row, RowKind, Side};
-use node::internal::namesake::{Cause, Change, Maker, Namesake};
+use node::namesake::{Cause, Change, Maker, Namesake};
 use trust::date::Day;
 
 use crate::output::{count, list};

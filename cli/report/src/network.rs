@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use node::{
     Machine,
-    attest::internal::audience::Audience,
+    attest::audience::Audience,
     driver::{NodeEvent, Reachable},
-    net::internal::tickets,
+    net::tickets,
 };
 
 use crate::{exit::CliError, log_file::LogFile, output};

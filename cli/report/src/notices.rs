@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use node::internal::{BuildReason, ExtraError, HiddenCommand, Notice, Omission};
+use node::machine::{
+    error::extra::ExtraError,
+    notice::{BuildReason, HiddenCommand, Notice, Omission},
+};
 use protocol::{id::ActionId, name::Name};
 
 use crate::{namesakes, output, setups};

@@ -1,6 +1,6 @@
 //! Describes the verdicts on whole packages.
 
-use node::internal::{
+use node::machine::votes::{
     listings::Label,
     packages::{JudgedPackage, Status, Step},
     summaries::Summary,

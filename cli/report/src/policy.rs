@@ -71,7 +71,7 @@ pub fn preset_names() -> String {
 
 /// Returns the packages to which a part of the policy applies, as text.
 pub fn packages(view: &PackagePolicy<'_>) -> String {
-    trust::internal::words::packages(view)
+    trust::policy::words::packages(view)
 }
 
 /// Describes a part of the policy in one line.
@@ -110,7 +110,8 @@ pub struct Change {
 
 /// Returns the names under which an installation could judge a package. Only a build file tells the
 /// name of a download, so an unknown name stands for each one that has a rule.
-pub(crate) fn possible_names(package: &Name, states: &[&TrustState]) -> Vec<Name> {
+#[doc(hidden)]
+pub fn possible_names(package: &Name, states: &[&TrustState]) -> Vec<Name> {
     let parts = states
         .iter()
         .filter(|_| *package == Name::unknown())

@@ -3,7 +3,8 @@
 use node::{
     run::{
         Refusal,
-        internal::notices::{Limit, Notice, PROCESSES_MAX},
+        unit::{Limit, PROCESSES_MAX},
+        view::notices::Notice,
     },
     shell::quote,
 };

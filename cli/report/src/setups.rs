@@ -1,6 +1,6 @@
 //! Explains the choices in a derived build file.
 
-use node::internal::setup::{Reason, Remark};
+use node::machine::project::setup::{Reason, Remark};
 use protocol::plain::escape_line;
 
 use crate::output;

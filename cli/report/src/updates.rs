@@ -1,7 +1,7 @@
 //! Describes what a new version of a group means: the versions of its packages, and its side effects.
 
 use node::{
-    internal::set_updates::{ChangeKind, PackageChange, SetUpdate, SourceChanges},
+    set_updates::{ChangeKind, PackageChange, SetUpdate, SourceChanges},
     shell::quote_path,
 };
 use protocol::{name::Name, plain::escape_line};

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use node::internal::needs_own_vote;
+use node::machine::votes::judging::needs_own_vote;
 use protocol::{id::ActionId, name::Name, output::Output};
 use trust::{
     date::Day,

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use node::internal::shell::FILE_BYTES_MAX;
+use node::machine::build::shell::FILE_BYTES_MAX;
 use platform::shell;
 
 /// The editors to try if no variable names one.

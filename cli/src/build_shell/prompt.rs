@@ -5,7 +5,7 @@ use std::{
     io::{self, BufRead as _, IsTerminal as _, Read as _},
 };
 
-use node::internal::shell::{Event, Input, Session};
+use node::machine::build::shell::{Event, Input, Session};
 use report::output;
 use rustyline::{
     CompletionType, Config, Editor, completion::Completer, error::ReadlineError,

@@ -7,15 +7,14 @@ use std::{
     process::ExitCode,
 };
 
-use node::internal::advisories::{self, Checked, Finding, Request};
+use node::machine::inspect::advisories::{self, Checked, Finding, Request};
 use protocol::plain::escape_line;
 use report::{
-    Context,
     exit::{CliError, Code},
     output::{self, Style},
 };
 
-use crate::args::ProjectArgs;
+use crate::{args::ProjectArgs, context::Context};
 
 /// The exit code if an advisory applies.
 const FOUND: u8 = 30;

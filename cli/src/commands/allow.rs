@@ -8,10 +8,11 @@ use std::{
 use node::access::Permission;
 use protocol::name::Name;
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
+
+use crate::context::Context;
 
 /// Give an installed program more access
 ///
@@ -77,10 +78,10 @@ impl Allow {
         }
         for command in &self.without {
             let invalid = |why| CliError::new(Code::Usage, format!("invalid `--without`: {why}"));
-            named.push(node::access::internal::without(command).map_err(invalid)?);
+            named.push(node::access::Permission::without(command).map_err(invalid)?);
         }
         let mut profile = context.machine.profile()?;
-        if let Ok(Some(tools)) = node::internal::tools::Tools::find()
+        if let Ok(Some(tools)) = node::tools::Tools::find()
             && profile
                 .read(&tools.generation())
                 .is_ok_and(|generation| generation.programs.contains_key(&self.name))

@@ -11,7 +11,9 @@ mod verify;
 
 use std::process::ExitCode;
 
-use report::{Context, exit::CliError};
+use report::exit::CliError;
+
+use crate::context::Context;
 
 /// List, sign, retract and exchange statements about builds
 #[derive(clap::Subcommand, Debug)]

@@ -11,7 +11,9 @@ mod target;
 
 use std::process::ExitCode;
 
-use ::report::{Context, compat, exit::CliError};
+use crate::context::Context;
+
+use ::report::{compat, exit::CliError};
 
 /// Find out who disagrees about a build, where the outputs differ, and who is right
 #[derive(clap::Subcommand, Debug)]

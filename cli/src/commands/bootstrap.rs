@@ -2,12 +2,13 @@
 
 use std::process::ExitCode;
 
-use node::internal::compiler_recipes;
+use node::machine::build::compiler_recipes;
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
+
+use crate::context::Context;
 
 /// Make the compiler for Rust or Go, if no release and no group provides it
 ///

@@ -4,15 +4,16 @@ use std::{path::Path, process::ExitCode, sync::Arc};
 
 use node::{
     eval::{Evaluation, Mode},
-    internal::shell::{self, Moment},
-    machine::{BuildOptions, RequestedOutput, label, requested_outputs},
+    machine::{
+        BuildOptions, RequestedOutput,
+        build::shell::{self, Moment},
+        label, requested_outputs,
+    },
     realise::Realised,
     shell::quote,
 };
 use report::{
-    Context,
     exit::{CliError, Code, execution_error},
-    internal::tell_if_not_sent,
     output::{self, Style},
 };
 use store::Store;
@@ -21,6 +22,7 @@ use crate::{
     args::{BuildArgs, ProjectArgs},
     build_output::{self, OutputArgs},
     build_shell,
+    context::Context,
 };
 
 /// Build packages and print the hashes of their outputs
@@ -142,7 +144,7 @@ impl Build {
             ));
         }
         if options.share || !executed.is_empty() && context.machine.config()?.shares(root) {
-            tell_if_not_sent(context);
+            context.tell_if_not_sent();
         }
         if private > 0 {
             context.tell(&format!(
@@ -204,7 +206,7 @@ impl Build {
             }
         }
         if missing.is_some() {
-            node::internal::prepared_tools::announce(&context.call(), store, evaluation)?;
+            node::machine::build::prepared_tools::announce(&context.call(), store, evaluation)?;
         }
         if context.json {
             output::json("plan", &data)?;

@@ -6,14 +6,16 @@ use clap::{Arg, Args as _, Command, CommandFactory as _, FromArgMatches as _, Va
 use clap_complete::Shell;
 use node::{eval::Mode, net::peers::PeersFile, shell::quote};
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
 use trust::{policy::Preset, roster::SELF};
 
 use super::Cli;
-use crate::args::{ProjectArgs, value_name};
+use crate::{
+    args::{ProjectArgs, value_name},
+    context::Context,
+};
 
 const BASH: &str = r#"_assize() {
     local found
@@ -177,12 +179,12 @@ impl<'c> Line<'c> {
 
     fn values(&self, argument: &Arg, word: &str) -> Result<Vec<String>, CliError> {
         let home = self.options.iter().find(|(name, _)| *name == "home");
-        let mut context = crate::context::create(
+        let context = crate::context::create(
             home.and_then(|(_, dir)| dir.as_ref()).map(Into::into),
             false,
             true,
         )?;
-        context.machine.offline = true;
+        let context = context.with_call(context.call().offline());
         let call = context.call();
         let attesters = || -> Result<Vec<_>, CliError> {
             Ok(call.attesters()?.iter().map(|(name, _)| name.to_string()).collect())
@@ -232,7 +234,7 @@ impl<'c> Line<'c> {
             .and_then(|matches| ProjectArgs::from_arg_matches(&matches));
         let project = project.map_err(|error| CliError::from_error(Code::Usage, &error))?;
         let parent = word.rsplit_once('.').map(|(parent, _)| parent);
-        let call = node::internal::within_store(&context.call());
+        let call = context.call().within_store();
         let (_, listed) = call.evaluate(&project.get(), parent, Mode::List)?;
         Ok(listed.attributes.into_iter().map(|attribute| attribute.path).collect())
     }

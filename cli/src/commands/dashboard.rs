@@ -11,11 +11,12 @@ use std::{
 use node::control::NodeClient;
 use platform::{locks, process};
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
 use web::dashboard::Dashboard;
+
+use crate::context::Context;
 
 /// Maximum time for a new process to write its address.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -146,9 +147,8 @@ fn serve(context: &Context, files: &Files) -> Result<(), CliError> {
         let mut file = tempfile::NamedTempFile::new_in(context.machine.home())?;
         file.write_all(dashboard.url().as_bytes())?;
         platform::files::replace(file, &files.address)?;
-        let call = context.machine.unattended().default_call().with_whole_feeds();
-        let machine = node::internal::with_default_call(call);
-        Ok(web::internal::serve_alone(dashboard, machine, || files.address.exists()).await?)
+        let call = context.call().unattended().with_whole_feeds();
+        Ok(dashboard.serve_alone(call, || files.address.exists()).await?)
     });
     runtime.shutdown_background();
     let _ = fs::remove_file(&files.address);

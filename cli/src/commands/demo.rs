@@ -25,12 +25,12 @@ use protocol::{
     statement::{Attestation, Body, Statement},
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     output::{self, Style, duration},
 };
 
 use self::machine::{Built, Machine, Node};
+use crate::context::Context;
 
 /// The demo's project files. Building these packages requires no downloads.
 const PROJECT_FILES: [(&str, &[u8]); 4] = [

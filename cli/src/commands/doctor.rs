@@ -11,12 +11,13 @@ use node::{
 };
 use platform::files::free_space;
 use report::{
-    Context,
     exit::{CliError, signing_hint},
     file::DISK_FREE_MIN,
     output::{self, Style, bytes},
 };
 use serde::Serialize;
+
+use crate::context::Context;
 
 /// Check this machine and the store for problems, and suggest fixes
 #[derive(clap::Args, Debug)]
@@ -115,9 +116,9 @@ fn stale_group(call: &Call) -> Option<Check> {
 }
 
 fn disputed_programs(call: &Call) -> impl Iterator<Item = Check> {
-    let contested = node::internal::summaries::contested_programs(call).unwrap_or_default();
+    let contested = node::machine::votes::summaries::contested_programs(call).unwrap_or_default();
     contested.into_iter().map(|(listing, summary)| {
-        let found = report::internal::packages::warning(&listing.name, &summary);
+        let found = report::packages::warning(&listing.name, &summary);
         Check::problem(
             State::Warning,
             "programs",
@@ -299,7 +300,7 @@ fn clients() -> [Check; 5] {
         client(
             "cargo",
             "fetches `crate:…`",
-            node::fetch::internal::release::CRATES.is_none().then_some(for_crates),
+            node::fetch::release::CRATES.is_none().then_some(for_crates),
         ),
         client(
             "go",

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use node::eval::Mode;
-use report::{Context, exit::CliError, output};
+use report::{exit::CliError, output};
 
-use crate::args::ProjectArgs;
+use crate::{args::ProjectArgs, context::Context};
 
 /// Evaluate the project and print the result as JSON
 ///

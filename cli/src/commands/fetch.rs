@@ -3,12 +3,10 @@
 use std::{collections::BTreeMap, process::ExitCode, time::Duration};
 
 use node::{
-    internal::needs_own_vote,
-    machine::{FetchPlan, FetchRequest},
+    machine::{FetchPlan, FetchRequest, votes::judging::needs_own_vote},
     substitute,
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     output::{self, Style},
     policy::read_policy,
@@ -19,7 +17,7 @@ use report::{
 use serde_json::json;
 use trust::verdict::{Outcome, Verdict};
 
-use crate::{args::ProjectArgs, build_output::OutputArgs};
+use crate::{args::ProjectArgs, build_output::OutputArgs, context::Context};
 
 /// Download outputs that enough trusted builders agree on
 ///

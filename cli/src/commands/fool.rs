@@ -13,7 +13,6 @@ use node::{
 };
 use protocol::{id::ActionId, name::Name};
 use report::{
-    Context,
     exit::{CliError, Code},
     group::Admins,
     output,
@@ -28,7 +27,7 @@ use trust::{
     policy::{PackagePolicy, Policy, RuleSource},
 };
 
-use crate::args::ProjectArgs;
+use crate::{args::ProjectArgs, context::Context};
 
 /// Maximum number of packages to list.
 const PACKAGES_SHOWN_MAX: usize = 6;

@@ -14,18 +14,19 @@ use std::{
 
 use node::{
     control::NodeClient,
-    internal::{self, GroupWork, rival_versions, updates},
-    machine::{GroupBuild, MemberError},
+    machine::{
+        GroupBuild, MemberError,
+        group::{member_builds::GroupWork, rival_versions, updates},
+    },
     shell::quote,
 };
 use platform::paths::Real as _;
 use protocol::{name::Name, plain::escape_line};
 use report::{
-    Context,
     exit::{CliError, Code},
     file, group,
-    internal::updates::{describe, side_effects},
     output::{self, Line},
+    updates::{describe, side_effects},
 };
 use serde_json::json;
 use trust::group::Document;
@@ -34,7 +35,7 @@ use super::{
     join::{self, read_document, review},
     push::Push,
 };
-use crate::args::parse_duration;
+use crate::{args::parse_duration, context::Context};
 
 /// Show or leave your group, build for it, or start one
 ///
@@ -111,7 +112,7 @@ impl GroupCommand {
             Self::Sign { file, yes } => sign(context, &file, yes)?,
             Self::Build { attributes, member, time, jobs, push, from } => {
                 let copy = from.map(std::path::absolute).transpose()?;
-                let call = internal::with_mirror_copy(&context.call(), copy);
+                let call = context.call().with_mirror_copy(copy);
                 // The last push reports any error.
                 let publish = || {
                     if let Some(place) = &push {
@@ -125,7 +126,7 @@ impl GroupCommand {
                     jobs: jobs.map(usize::from),
                     publish: &publish,
                 };
-                let built = internal::build_group(&call, &work);
+                let built = call.work_for_group(&work);
                 let code =
                     built.map_err(CliError::from).and_then(|built| report_build(context, built));
                 match push {
@@ -182,9 +183,9 @@ fn show(context: &Context) -> Result<(), CliError> {
         return Ok(output::json("group", &group)?);
     }
     let link = join::link(context, &standing.document)?;
-    let builders = report::internal::standings::read(&call)?;
+    let builders = report::standings::read(&call)?;
     let mut lines =
-        report::internal::describe_group(&standing, &call.compiled_policy()?, &link, &builders);
+        report::group::describe_with(&standing, &call.compiled_policy()?, &link, &builders);
     lines.extend(waiting.iter().flat_map(describe).map(Line::new));
     Ok(lines.iter().try_for_each(Line::print_data)?)
 }

@@ -12,18 +12,22 @@ use std::{
 
 use node::{
     Machine,
-    internal::{
-        pin_changes::{self, Commands},
-        pinning::{self, Changes},
-        set_updates::{ChangeKind, PackageChange},
-        tools::{Stored, Tools},
+    machine::{
+        BuildOptions,
+        install::{
+            pin_changes::{self, Commands},
+            pinning::{self, Changes},
+        },
     },
-    machine::BuildOptions,
-    run::internal::projects,
+    run::profile::projects,
+    set_updates::{ChangeKind, PackageChange},
     shell::{find_command, search_path},
+    tools::{Stored, Tools},
 };
 use protocol::plain::escape_line;
-use report::{Context, exit::CliError, internal::updates::package, output};
+use report::{exit::CliError, output, updates::package};
+
+use crate::context::Context;
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq)]
 enum Shell {

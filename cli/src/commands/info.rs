@@ -3,19 +3,18 @@
 use std::process::ExitCode;
 
 use node::{
-    internal::{PackageName, bills, bom::internal::bill::Contents, pinning},
-    machine::{Entry, Error, Supply},
+    bom::bill::Contents,
+    machine::{Entry, Error, Supply, inspect::bills, install::pinning, package_name::PackageName},
 };
 use protocol::plain::escape_line;
 use report::{
-    Context,
     exit::CliError,
     installed,
     output::{self, Style},
 };
 use serde_json::json;
 
-use crate::args::ProjectArgs;
+use crate::{args::ProjectArgs, context::Context};
 
 /// Show a package's version, contents, licences, permissions and cost, without building it
 #[derive(clap::Args, Debug)]

@@ -3,19 +3,19 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use node::{
-    internal::setup::{self, Enclosing, Product, Setup},
+    machine::project::setup::{self, Enclosing, Product, Setup},
     sets::Origin,
     shell::quote,
     template,
 };
 use protocol::{name::Name, plain::escape_line};
 use report::{
-    Context,
     exit::{CliError, Code},
-    internal::setups,
-    output,
+    output, setups,
 };
 use serde_json::json;
+
+use crate::context::Context;
 
 /// Create a project for Cargo, esbuild, make, CMake or Meson, or with a small C program
 ///

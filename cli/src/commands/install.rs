@@ -8,9 +8,10 @@ use std::{
 use node::{machine::InstallRequest, shell::find_command};
 use platform::paths::Real as _;
 use protocol::name::Name;
-use report::{Context, exit::CliError, output::hint};
+use report::{exit::CliError, output::hint};
 
 use crate::{
+    context::Context,
     installation::{InstallArgs, print_switch},
     shells::path_advice,
 };
@@ -114,7 +115,7 @@ impl Upgrade {
         let plan = call.plan_upgrade(&self.names)?;
         let options = self.installing.approve(context, &plan)?;
         print_switch(context, &call.install(plan, &options)?)?;
-        node::internal::updates::tell_waiting(&call)?;
+        node::machine::group::updates::tell_waiting(&call)?;
         Ok(ExitCode::SUCCESS)
     }
 }

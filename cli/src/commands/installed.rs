@@ -2,23 +2,24 @@
 
 use std::{collections::BTreeSet, process::ExitCode};
 
-use node::internal::{
-    listings::{Listing, Place},
-    summaries::{self, Summary},
+use node::{
+    machine::votes::{
+        listings::{Listing, Place},
+        summaries::{self, Summary},
+    },
     tools::Tools,
 };
 use protocol::{name::Name, plain::escape_line};
 use report::{
-    Context,
     exit::CliError,
     installed::{describe, short},
-    internal::packages,
     output::{self, Line, Style},
+    packages,
 };
 use serde_json::json;
 use trust::date::Day;
 
-use crate::installation::print_switch;
+use crate::{context::Context, installation::print_switch};
 
 /// List the installed programs, and the access that you have granted them
 ///

@@ -4,16 +4,15 @@ use std::{path::Path, process::ExitCode};
 
 use node::{
     machine::{Error, JoinPlan, MemberError},
-    mirror::{Address, internal::Invitation},
+    mirror::{Address, invitation::Invitation},
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     file, group, output,
 };
 use trust::{group::Document, limits::GROUP_BYTES_MAX};
 
-use crate::confirm::confirm;
+use crate::{confirm::confirm, context::Context};
 
 /// Join a group, and download what its members agree on
 ///
@@ -50,7 +49,7 @@ impl Join {
         let terms = new.terms();
         apply(context, plan, self.yes)?;
         old.iter().flat_map(|old| group::changes(old, &new)).for_each(|line| context.tell(&line));
-        node::internal::updates::tell(&context.call(), old.as_ref(), &new)?;
+        node::machine::group::updates::tell(&context.call(), old.as_ref(), &new)?;
         match context.json {
             true => print_json(context)?,
             false => output::say(&format!("joined {}, version {}", terms.name, terms.number))?,
@@ -60,12 +59,12 @@ impl Join {
 }
 
 pub(super) fn plan_link(context: &Context, link: &Invitation) -> Result<JoinPlan, Error> {
-    node::internal::plan_invitation(&context.call(), link)
+    context.call().plan_invitation(link)
 }
 
 /// Returns the current link of a group.
 pub(super) fn link(context: &Context, group: &Document) -> Result<Invitation, Error> {
-    node::internal::link(&context.call(), group, None)
+    context.call().link(group, None)
 }
 
 /// Prints the state of the store's group.
@@ -77,7 +76,7 @@ pub(super) fn to_json(context: &Context) -> Result<serde_json::Value, CliError> 
     let standing =
         context.call().standing(&context.machine.store()?)?.ok_or(MemberError::NoGroup)?;
     let link = link(context, &standing.document)?;
-    Ok(report::internal::group_json(&standing, &link))
+    Ok(report::group::to_json_with(&standing, &link))
 }
 
 /// Prints the command with which others join a group.

@@ -10,7 +10,7 @@ use std::{
 };
 
 use node::{
-    attest::{self, AttestError, internal::public_key},
+    attest::{self, AttestError, public_key},
     key::{self, Doubt, KeyFile},
     machine::Reach,
     shell::quote_path,
@@ -20,7 +20,6 @@ use protocol::{
     statement::{Body, succession},
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     file, output,
 };
@@ -30,7 +29,7 @@ use self::{
     backup::{backup, restore},
     revoke::revoke,
 };
-use crate::passphrase::passphrase;
+use crate::{context::Context, passphrase::passphrase};
 
 /// Manage the key that signs your builds: show, encrypt, back up, restore, rotate, revoke
 ///
@@ -289,7 +288,7 @@ fn name_successor(
     context.machine.keys().prepare_successor(&new)?;
     if counts {
         attester.append(store, Body::Succeed { successor, consent })?;
-        report::internal::tell_if_not_sent(context);
+        context.tell_if_not_sent();
     }
     Ok(new)
 }

@@ -10,19 +10,17 @@ use std::{
 };
 
 use node::{
-    internal::failed_inputs,
-    machine::Reach,
+    machine::{Reach, inspect::failed_inputs},
     running::{self, Activity, Running},
 };
 use protocol::id::ActionId;
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
 use store::Store;
 
-use crate::args::ProjectArgs;
+use crate::{args::ProjectArgs, context::Context};
 
 /// Show the log of a build's latest execution
 ///

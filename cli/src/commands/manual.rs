@@ -13,12 +13,12 @@ use std::{
 use clap::{Arg, ArgAction, Command, CommandFactory as _};
 use clap_mangen::roff::{Roff, roman};
 use report::{
-    Context,
     exit::{CODES_HELP, CliError},
     output,
 };
 
 use super::Cli;
+use crate::context::Context;
 
 /// The groups in the list of commands.
 const GROUPS: [(&str, &[&str]); 7] = [

@@ -8,18 +8,19 @@ use std::{
     process::ExitCode,
 };
 
-use node::internal::Staging;
+use node::staging::Staging;
 use protocol::{
     id::NarHash,
     nar::{Index, Node, NodeId},
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
 use serde_json::json;
 use store::PackError;
+
+use crate::context::Context;
 
 /// Create, read and compare NAR archives
 #[derive(clap::Subcommand, Debug)]

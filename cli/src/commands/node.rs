@@ -24,7 +24,7 @@ use platform::{
     host::{self, Service},
     process,
 };
-use report::{Context, exit::CliError, log_file::LogFile, network::Log, rebuild::log_line};
+use report::{exit::CliError, log_file::LogFile, network::Log, rebuild::log_line};
 use store::Store;
 use tokio::sync::mpsc;
 use web::{
@@ -32,7 +32,7 @@ use web::{
     site::server::Server,
 };
 
-use crate::args::parse_address;
+use crate::{args::parse_address, context::Context};
 
 /// Maximum time for in-flight requests to finish when the node stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -138,7 +138,7 @@ impl Run {
         }
         let configured = context.machine.config()?;
         let config = self.network_config(configured.network)?;
-        let settings = node::internal::node_settings(&context.machine)?;
+        let settings = context.machine.node_settings()?;
         let peers = parse_addresses(&self.peer)?;
         let own = context.machine.keys().attester()?;
         let (store, service) = context.machine.serve_store()?;
@@ -158,7 +158,7 @@ impl Run {
         let ran = runtime.block_on(async {
             let driver = Driver::new(store.clone(), &config, &peers, own, event_writer(&log))?
                 .with_builder(builder);
-            settings.relay_rate.inspect(|rate| node::net::internal::limit_relay(&driver, *rate));
+            settings.relay_rate.inspect(|rate| driver.limit_relay(*rate));
             let dashboard = match self.no_dashboard {
                 true => None,
                 false => Some(Dashboard::bind(self.dashboard).await?),
@@ -174,7 +174,7 @@ impl Run {
             self.push.iter().try_for_each(|place| super::push::Push::remember(place, context))?;
             let chores = chores::spawn(context, &store, &log);
             let watches = watch.is_some();
-            let monitor = Monitor::start(context.machine.clone(), store.clone());
+            let monitor = Monitor::with_call(context.call(), store.clone());
             if let Some(watch) = watch {
                 tokio::spawn(rebuild(watch, log, monitor.clone()));
             }
@@ -182,13 +182,7 @@ impl Run {
             let controlled = tokio::spawn(control.serve(commands.clone(), url, monitor.clone()));
             if let Some(dashboard) = dashboard {
                 let node = NodeClient::InProcess(commands);
-                tokio::spawn(dashboard.serve(
-                    context.machine.clone(),
-                    store,
-                    node,
-                    watches,
-                    monitor,
-                ));
+                tokio::spawn(dashboard.serve_with_node(context.call(), node, watches, monitor));
             }
             host::report(Service::Ready);
             driver.run(received).await;
@@ -233,8 +227,7 @@ fn unattended_watch(
     config: watch::Config,
 ) -> Result<Watch, CliError> {
     let rebuilder = context.call().rebuilder(store, Some(node), config.limits)?;
-    let call = context.machine.unattended().default_call();
-    Ok(node::internal::follow_policy(Watch::new(rebuilder, config), call)?)
+    Ok(context.call().unattended().steer_rebuilder(Watch::new(rebuilder, config))?)
 }
 
 fn parse_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, CliError> {

@@ -3,17 +3,18 @@
 use std::process::ExitCode;
 
 use node::{
-    internal::{outdated_pins, tools::Tools, updates},
-    machine::Error,
+    machine::{Error, group::updates, install::outdated_pins},
+    tools::Tools,
 };
 use protocol::{name::Name, plain::escape_line};
 use report::{
-    Context,
     exit::{CliError, Code},
-    internal::updates::step,
     output,
+    updates::step,
 };
 use serde::Serialize;
+
+use crate::context::Context;
 
 /// List what `assize upgrade` and `assize use --update` would change
 ///

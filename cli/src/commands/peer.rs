@@ -9,12 +9,14 @@ use node::{
 use protocol::ticket::{Ticket, TicketError};
 use qrcode::{EcLevel, QrCode, render::unicode};
 use report::{
-    Context,
     exit::{CliError, Code},
     network, output,
 };
 
-use crate::args::{parse_address, pasted};
+use crate::{
+    args::{parse_address, pasted},
+    context::Context,
+};
 
 /// Manage the nodes that your node connects to
 ///
@@ -138,7 +140,7 @@ fn list(context: &Context, file: &PeersFile) -> Result<(), CliError> {
 /// Prints a ticket for the running node.
 fn invite(context: &Context, qr: bool) -> Result<(), CliError> {
     NodeClient::connect(context.machine.home())?;
-    let ticket = node::internal::own_ticket(&context.call())?.to_string();
+    let ticket = context.call().own_ticket()?.to_string();
     context.recommend_backup();
     if context.json {
         return Ok(output::json("invite", &serde_json::json!({ "ticket": ticket }))?);

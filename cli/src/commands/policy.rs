@@ -4,7 +4,6 @@ use std::process::ExitCode;
 
 use node::machine::{generate_config, is_generated_config};
 use report::{
-    Context,
     exit::{CliError, Code},
     file,
     output::{self, Style},
@@ -13,7 +12,7 @@ use report::{
 use serde_json::{Value, json};
 use trust::policy::{Policy, Preset};
 
-use crate::commands::why::Subject;
+use crate::{commands::why::Subject, context::Context};
 
 /// Show the policy, choose a preset, or test another policy
 #[derive(clap::Subcommand, Debug)]

@@ -2,9 +2,9 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use report::{Context, exit::CliError};
+use report::exit::CliError;
 
-use crate::args::BuildArgs;
+use crate::{args::BuildArgs, context::Context};
 
 /// Package a C or C++ project by recording its configure and make
 ///

@@ -4,9 +4,12 @@ use std::{collections::BTreeSet, process::ExitCode};
 
 use node::machine::PublishOptions;
 use protocol::{name::Name, plain::escape_line};
-use report::{Context, exit::CliError, output, statements};
+use report::{exit::CliError, output, statements};
 
-use crate::args::{Ignored, ProjectArgs};
+use crate::{
+    args::{Ignored, ProjectArgs},
+    context::Context,
+};
 
 /// Sign a release, so that others can find and install it
 ///
@@ -71,7 +74,7 @@ impl Publish {
             true => output::json("statement", &statements::to_json(&signed))?,
             false => output::say(&format!("{line} as entry {}", signed.statement().seq))?,
         }
-        report::internal::tell_if_not_sent(context);
+        context.tell_if_not_sent();
         Ok(ExitCode::SUCCESS)
     }
 }

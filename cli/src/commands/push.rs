@@ -7,23 +7,18 @@ use std::{
 };
 
 use node::{
-    attest::internal::ties::Ties,
-    internal::{catalogue, pushing, summaries},
-    machine::{self, Call, Pushed},
-    mirror::{Address, internal::Invitation},
+    attest::ties::Ties,
+    machine::{self, Call, Pushed, group::pushing, inspect::catalogue, votes::summaries},
+    mirror::{Address, invitation::Invitation},
     shell::quote,
 };
-use report::{
-    Context,
-    exit::CliError,
-    internal::{findings, standings},
-    output,
-};
+use report::{exit::CliError, findings, output, standings};
 use serde_json::json;
 use trust::group::Document;
-use web::internal::group_page::{self, GroupPage};
+use web::group_page::{self, GroupPage};
 
 use super::key::read_key;
+use crate::context::Context;
 
 /// Time after which a push judges no further package for the group's page. The next push goes on.
 const JUDGING_TIME_MAX: Duration = Duration::from_secs(10);
@@ -106,7 +101,7 @@ impl Push {
         let builder = self.key_file.as_deref().map(read_key).transpose()?;
         let pushed = pushing::push(call, &self.place, kind, builder, self.split)?;
         let Some(group) = &pushed.group else { return Ok((pushed, None)) };
-        let link = node::internal::link(call, group, self.url.clone())?;
+        let link = call.link(group, self.url.clone())?;
         // A job must still commit its votes.
         if let Err(error) = write_page(call, &self.place, group, &link) {
             context

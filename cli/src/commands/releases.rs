@@ -3,17 +3,17 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use node::{
-    internal::{PackageName, catalogue},
-    machine::{Match, MemberError},
+    machine::{Match, MemberError, inspect::catalogue, package_name::PackageName},
     release::Reference,
 };
 use protocol::plain::escape_line;
 use report::{
-    Context,
     exit::{CliError, Code},
     file, output, releases,
 };
 use trust::{group::Document, roster::SELF};
+
+use crate::context::Context;
 
 /// Find packages by name or description
 ///

@@ -6,19 +6,20 @@ use node::{
     access::Permission,
     build::Limits,
     eval::Mode,
-    internal::{announce_builds, pinning},
-    machine::{Compiled, Package, single_root},
+    machine::{Compiled, Package, install::pinning, single_root},
     run::{Event, Grant, Grants, Rule},
     shell::quote,
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     output::{self, hint},
     program,
 };
 
-use crate::args::{BuildArgs, ProjectArgs};
+use crate::{
+    args::{BuildArgs, ProjectArgs},
+    context::Context,
+};
 
 /// Run a program from a package, building it if necessary
 ///
@@ -149,7 +150,7 @@ impl Run {
             check_arguments(&single_root(&evaluation, &self.attribute)?.access, grants)?;
             store = context.machine.store()?;
             let options = self.building.options();
-            let _node = announce_builds(&call, &store, [(root.as_path(), &evaluation)], &options)?;
+            let _node = call.announce_builds(&store, [(root.as_path(), &evaluation)], &options)?;
             call.build_package(&store, &root, &evaluation, &options)?
         };
         let program = call.compile(&package, &store, self.program.as_deref(), limits)?;

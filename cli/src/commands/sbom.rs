@@ -2,18 +2,16 @@
 
 use std::process::ExitCode;
 
-use node::internal::{
-    bills,
-    bom::internal::{cyclonedx, document::Document, spdx},
-    shipped_files,
+use node::{
+    bom::{cyclonedx, document::Document, spdx},
+    machine::inspect::{bills, shipped_files},
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
 
-use crate::args::ProjectArgs;
+use crate::{args::ProjectArgs, context::Context};
 
 /// Print what a package contains and what has built it, as CycloneDX or SPDX
 ///

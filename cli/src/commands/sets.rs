@@ -7,9 +7,9 @@ use node::{
     sets::Origin,
 };
 use protocol::{name::Name, plain::escape_line};
-use report::{Context, exit::CliError, output};
+use report::{exit::CliError, output};
 
-use crate::args::ProjectArgs;
+use crate::{args::ProjectArgs, context::Context};
 
 /// Add a package set to the project, and pin it in `assize.lock`
 ///

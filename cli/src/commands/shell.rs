@@ -11,21 +11,20 @@ use std::{
 
 use node::{
     eval::Mode,
-    internal::{
-        consent::Consent,
-        pinning::{self, Changes},
-        tools::{Stored, Tools},
+    machine::{
+        InstallPlan,
+        install::{
+            consent::Consent,
+            pinning::{self, Changes},
+        },
     },
-    machine::InstallPlan,
     shell::search_path,
+    tools::{Stored, Tools},
 };
-use report::{
-    Context,
-    exit::{CliError, Code},
-};
+use report::exit::{CliError, Code};
 
 use super::tools;
-use crate::{args::ProjectArgs, installation::InstallArgs};
+use crate::{args::ProjectArgs, context::Context, installation::InstallArgs};
 
 /// Start a shell with programs on its PATH, without installing them
 ///
@@ -80,7 +79,7 @@ impl Shell {
         let is_default = self.attributes.is_empty();
         let stored = if project.is_named() { None } else { Stored::find()? };
         // A native command may be about to run in the place of a pinned one.
-        let loud = Context { quiet: false, ..context.clone() };
+        let loud = context.loud();
         let tell_changes =
             |tools: Option<&Tools>| tools::tell_changes(&loud, tools, &Changes::default());
         if stored.is_none() && !project.is_named() {

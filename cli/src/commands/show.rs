@@ -4,19 +4,17 @@ use std::{process::ExitCode, sync::Arc};
 
 use node::{
     eval::About,
-    internal::{failed_inputs, shell},
-    machine::{Target, ran_without_outputs},
+    machine::{Target, build::shell, inspect::failed_inputs, ran_without_outputs},
 };
 use protocol::{action::Action, id::ActionId};
 use report::{
-    Context,
     exit::{CliError, Code},
     output::{self, Style, bytes},
 };
 use serde_json::{Value, json};
-use store::{Store, internal::failed};
+use store::{Store, failed};
 
-use crate::args::ProjectArgs;
+use crate::{args::ProjectArgs, context::Context};
 
 /// Show an action: its inputs, its steps and its outputs
 ///

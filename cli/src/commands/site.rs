@@ -21,7 +21,6 @@ use protocol::{
     site::{in_order_of_use, write_graph},
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     file, output,
 };
@@ -38,7 +37,10 @@ use web::site::{
 };
 
 use self::packages::index_entry;
-use crate::args::{Ignored, ProjectArgs};
+use crate::{
+    args::{Ignored, ProjectArgs},
+    context::Context,
+};
 
 /// Write a web page that verifies, runs and rebuilds packages
 ///

@@ -6,7 +6,9 @@ use node::{
     attest,
     running::{self, Activity, Running},
 };
-use report::{Context, exit::CliError, output};
+use report::{exit::CliError, output};
+
+use crate::context::Context;
 
 /// List the builds that are running, in any terminal or in the node
 ///

@@ -10,14 +10,16 @@ use node::{
 };
 use protocol::id::{ActionId, NarHash};
 use report::{
-    Context,
     exit::{CliError, Code},
     output::{self, Style, bytes, count},
 };
 use store::{Area, GcOptions, Store};
 
 use self::transfer::{export, import};
-use crate::args::{Ignored, ProjectArgs};
+use crate::{
+    args::{Ignored, ProjectArgs},
+    context::Context,
+};
 
 /// Manage the store: disk usage, pins, integrity, export and import
 #[derive(clap::Subcommand, Debug)]

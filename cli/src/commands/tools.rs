@@ -3,25 +3,26 @@
 use std::{collections::BTreeSet, path::PathBuf, process::ExitCode};
 
 use node::{
-    internal::{
-        pin_changes,
-        pinning::{self, Applied, Changes},
-        tools::{FILE, Stored, Tools},
-        updates,
+    machine::{
+        group::updates,
+        install::{
+            pin_changes,
+            pinning::{self, Applied, Changes},
+        },
     },
-    mirror::internal::Invitation,
+    mirror::invitation::Invitation,
+    tools::{FILE, Stored, Tools},
 };
 use protocol::plain::escape_line;
 use report::{
-    Context,
     exit::{CliError, Code},
-    internal::updates::package,
     output,
+    updates::package,
 };
 use serde_json::json;
 
 use super::{hook, join};
-use crate::{confirm::can_ask, installation::InstallArgs};
+use crate::{confirm::can_ask, context::Context, installation::InstallArgs};
 
 /// Pin tools for a project, or get those that it has pinned
 ///

@@ -5,11 +5,9 @@ use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, sync::Arc};
 use node::{judgement::package_name, net::peers::PeersFile};
 use protocol::{id::ActionId, key::AttesterKey, name::Name, ticket::Ticket};
 use report::{
-    Context,
     exit::{CliError, Code},
-    file,
-    internal::standings::{self, BuilderStanding, Standings},
-    output,
+    file, output,
+    standings::{self, BuilderStanding, Standings},
 };
 use serde_json::json;
 use store::Store;
@@ -19,6 +17,8 @@ use trust::{
     roster::{Attester, Roster, RosterError, SELF},
     verdict::Outcome,
 };
+
+use crate::context::Context;
 
 /// Maximum size of an imported roster, in bytes.
 const ROSTER_BYTES_MAX: u64 = 16 << 20;
@@ -245,8 +245,7 @@ fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<(ActionId,
     };
     let mut accepted = BTreeSet::new();
     for action in store.attested_actions()? {
-        for package in
-            report::internal::possible_names(&package_name(store, &action)?, &[&judgement])
+        for package in report::policy::possible_names(&package_name(store, &action)?, &[&judgement])
         {
             if matches!(judgement.verdict(&action, &package)?.outcome, Outcome::Accepted { .. }) {
                 accepted.insert((action, package));

@@ -6,24 +6,28 @@ use std::{collections::BTreeSet, io::Read as _, path::Path, process::ExitCode};
 
 use node::{
     eval::Mode,
-    internal::{
-        self, OpenedRelease, PackageName,
-        verifying::{self, Basis},
+    machine::{
+        Call, Error, Found,
+        package_name::PackageName,
+        release::{
+            by_name::OpenedRelease,
+            verifying::{self, Basis},
+        },
     },
-    machine::{Call, Error, Found},
     release::{Judged, ReleaseFile},
 };
 use protocol::evidence::Evidence;
 use report::{
-    Context,
+    bases,
     exit::{CliError, Code},
-    internal::bases,
     output::{self, Style, hint},
     policy::read_policy,
     releases,
 };
 use serde_json::json;
 use trust::{date::Day, verdict::Outcome};
+
+use crate::context::Context;
 
 /// The first bytes of a release file, which is an archive.
 const RELEASE_START: [u8; 19] = *b"\x0d\0\0\0\0\0\0\0nix-archive";
@@ -85,13 +89,13 @@ impl Verify {
         let package = PackageName::parse(&self.release, None).map_err(Error::from)?;
         let call = context.call();
         if self.is_built_file(&call, &package) {
-            let call = internal::with_policy(&call, policy);
+            let call = call.with_policy(policy);
             return self.file.run(context, &call, self.release.as_ref());
         }
         if matches!(package, PackageName::Link(_)) && policy.is_none() {
             context.tell("note: with a link, the vote of its author suffices");
         }
-        let OpenedRelease { call, found } = match internal::open_release(&call, &package)? {
+        let OpenedRelease { call, found } = match call.open_release(&package)? {
             Some(release) => release,
             // A release file can have any name.
             None => OpenedRelease { found: call.open_release_file(self.release.as_ref())?, call },

@@ -14,11 +14,12 @@ use node::{
 };
 use protocol::{glob::Glob, name::Name};
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
     rebuild::log_line,
 };
+
+use crate::context::Context;
 
 /// Rebuild packages that others have built, and sign the results
 ///
@@ -118,7 +119,7 @@ impl Watch {
             context.tell(&what);
         }
         let rebuilder = call.rebuilder(&store, node, config.limits)?;
-        let Context { json, quiet, .. } = *context;
+        let (json, quiet) = (context.json, context.quiet);
         let waiting = Arc::new(AtomicUsize::new(0));
         let counter = waiting.clone();
         let observe = move |event: Event<'_>| {
@@ -138,7 +139,7 @@ impl Watch {
         }
         let mut watch = watch::Watch::new(rebuilder, config);
         if follows_policy {
-            watch = node::internal::follow_policy(watch, call.clone())?;
+            watch = call.clone().steer_rebuilder(watch)?;
         }
         call.block_on(watch.run(observe, once))??;
         if let left @ 1.. = waiting.load(Ordering::Relaxed) {

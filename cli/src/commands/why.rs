@@ -5,15 +5,12 @@ mod verdicts;
 
 use std::process::ExitCode;
 
-use node::internal::subjects;
-use report::{
-    Context,
-    exit::{CliError, Code},
-};
+use node::machine::inspect::subjects;
+use report::exit::{CliError, Code};
 use serde_json::Value;
 
 use self::verdicts::Explainer;
-use crate::args::ProjectArgs;
+use crate::{args::ProjectArgs, context::Context};
 
 /// Explain why a program is accepted, disputed or pending
 ///
@@ -64,7 +61,7 @@ impl Subject {
         all: bool,
     ) -> Result<ExitCode, CliError> {
         let store = &context.machine.store()?;
-        let call = &node::internal::with_policy(&context.call(), policy);
+        let call = &context.call().with_policy(policy);
         let subject = subjects::find(call, store, &self.project.get(), &self.target)?;
         let explainer = Explainer { context, call, store, all };
         let (id, output, package) = match subject {

@@ -83,7 +83,7 @@ pub struct Dashboard {
 
 /// The state that all pages share.
 struct DashboardState {
-    machine: Machine,
+    call: Call,
     node: Option<NodeClient>,
     /// `true` if the node rebuilds packages that others have built.
     watches: bool,
@@ -138,20 +138,29 @@ impl Dashboard {
         watches: bool,
         monitor: Arc<Monitor>,
     ) -> io::Result<()> {
-        let session = Session::new(machine.clone(), Some(monitor));
-        DashboardState::new(self.guard, machine, Some(node), watches, session)
+        self.serve_with_node(machine.default_call(), node, watches, monitor).await
+    }
+
+    /// Like [`Dashboard::serve`], on the terms of a call.
+    #[doc(hidden)]
+    pub async fn serve_with_node(
+        self,
+        call: Call,
+        node: NodeClient,
+        watches: bool,
+        monitor: Arc<Monitor>,
+    ) -> io::Result<()> {
+        let session = Session::new(call.clone(), Some(monitor));
+        DashboardState::new(self.guard, call, Some(node), watches, session)
             .serve(self.listener)
             .await
     }
 
     /// Serves requests without a node, until none has come for an hour or `is_wanted` is `false`.
-    pub(crate) async fn serve_alone(
-        self,
-        machine: Machine,
-        is_wanted: impl Fn() -> bool,
-    ) -> io::Result<()> {
-        let session = Session::new(machine.clone(), None);
-        let state = DashboardState::new(self.guard, machine, None, false, session);
+    #[doc(hidden)]
+    pub async fn serve_alone(self, call: Call, is_wanted: impl Fn() -> bool) -> io::Result<()> {
+        let session = Session::new(call.clone(), None);
+        let state = DashboardState::new(self.guard, call, None, false, session);
         tokio::select! {
             served = state.clone().serve(self.listener) => served,
             () = state.session.attend(is_wanted) => Ok(()),
@@ -162,14 +171,14 @@ impl Dashboard {
 impl DashboardState {
     fn new(
         guard: Guard,
-        machine: Machine,
+        call: Call,
         node: Option<NodeClient>,
         watches: bool,
         session: Session,
     ) -> Arc<Self> {
         let pages = Semaphore::new(PAGES_RENDERED_MAX);
         let names = node.clone().map(|node| Arc::new(PeerNames::new(node)));
-        Arc::new(Self { machine, node, watches, session, guard, pages, names })
+        Arc::new(Self { call, node, watches, session, guard, pages, names })
     }
 
     async fn serve(self: Arc<Self>, listener: TcpListener) -> io::Result<()> {
@@ -320,14 +329,14 @@ impl DashboardState {
     }
 
     /// Returns a call that waits for no mirror.
-    fn call(&self) -> Call {
-        node::internal::within_store(&self.machine.unattended().default_call())
+    fn local_call(&self) -> Call {
+        self.call.unattended().within_store()
     }
 
     async fn status(&self) -> Result<Option<NodeStatus>, CliError> {
         let Some(node) = &self.node else {
             // A node may have been started after this dashboard.
-            let Ok(node) = NodeClient::connect(self.machine.home()) else { return Ok(None) };
+            let Ok(node) = NodeClient::connect(self.call.machine.home()) else { return Ok(None) };
             return Ok(node.status().await.ok());
         };
         Ok(Some(node.status().await?))
@@ -354,7 +363,7 @@ async fn show_overview(State(state): SharedState) -> Response {
     state
         .page(Need::Board, move |state, monitor, view| {
             let mut problems = monitor.problems();
-            if let Ok(Some(standing)) = state.machine.default_call().standing(view.store) {
+            if let Ok(Some(standing)) = state.call.standing(view.store) {
                 problems.extend(
                     standing.faults.iter().flatten().map(|fault| report::group::fault(fault)),
                 );
@@ -369,7 +378,9 @@ async fn show_overview(State(state): SharedState) -> Response {
 
 async fn show_peers(State(state): SharedState) -> Response {
     let body = match state.status().await {
-        Ok(Some(status)) => overview::peers(&status, report::network::peer_labels(&state.machine)),
+        Ok(Some(status)) => {
+            overview::peers(&status, report::network::peer_labels(&state.call.machine))
+        }
         Ok(None) => {
             html! { p.lead { "No node is running. To start one, run " code { "assize node start" } "." } }
         }
@@ -382,7 +393,7 @@ async fn list_packages(
     State(state): SharedState,
     query: QueryResult<packages::Wanted>,
 ) -> Response {
-    let need = if state.machine.group().is_ok_and(|group| group.is_some()) {
+    let need = if state.call.machine.group().is_ok_and(|group| group.is_some()) {
         Need::Packages
     } else {
         Need::Survey
@@ -398,7 +409,7 @@ async fn list_packages(
 async fn show_package(State(state): SharedState, query: QueryResult<packages::Chosen>) -> Response {
     state
         .page(Need::Packages, move |state, _, view| {
-            let (title, body) = packages::show(view, &state.call(), &parse_query(query)?)?;
+            let (title, body) = packages::show(view, &state.local_call(), &parse_query(query)?)?;
             Ok(Page { title, section: "/packages", live: false, body })
         })
         .await
@@ -407,7 +418,7 @@ async fn show_package(State(state): SharedState, query: QueryResult<packages::Ch
 async fn show_action(State(state): SharedState, Path(action): Path<String>) -> Response {
     state
         .page(Need::Board, move |state, _, view| {
-            let (title, body) = actions::show(view, &state.call(), &page::parse(&action)?)?;
+            let (title, body) = actions::show(view, &state.local_call(), &page::parse(&action)?)?;
             Ok(Page { title, section: "/packages", live: false, body })
         })
         .await
@@ -428,7 +439,8 @@ async fn list_disagreements(
 async fn show_disagreement(State(state): SharedState, Path(action): Path<String>) -> Response {
     state
         .page(Need::Board, move |state, _, view| {
-            let (title, body) = disagreements::show(view, &state.call(), &page::parse(&action)?)?;
+            let (title, body) =
+                disagreements::show(view, &state.local_call(), &page::parse(&action)?)?;
             Ok(Page { title, section: "/disagreements", live: false, body })
         })
         .await
@@ -439,7 +451,7 @@ async fn download(State(state): SharedState, Path(action): Path<String>) -> Resp
     let downloaded = async {
         let action = page::parse(&action)?;
         let store = state.session.monitor().await?.store.clone();
-        let call = state.machine.unattended().default_call();
+        let call = state.call.unattended();
         let download = move || {
             let (node, _local) = call.node(&store, Reach::Peers)?;
             let dispute = call.judgement(&store, None)?.dispute(&action)?;
@@ -464,8 +476,7 @@ async fn download(State(state): SharedState, Path(action): Path<String>) -> Resp
 async fn list_attesters(State(state): SharedState) -> Response {
     state
         .page(Need::Survey, |state, _, view| {
-            let body =
-                attesters::list(view, state.machine.default_call().standing(view.store)?.as_ref());
+            let body = attesters::list(view, state.call.standing(view.store)?.as_ref());
             Ok(Page {
                 title: "Builders".into(),
                 section: "/attesters",
@@ -479,7 +490,7 @@ async fn list_attesters(State(state): SharedState) -> Response {
 async fn show_attester(State(state): SharedState, Path(name): Path<String>) -> Response {
     state
         .page(Need::Survey, move |state, _, view| {
-            let (title, body) = attesters::show(view, &state.call(), &name)?;
+            let (title, body) = attesters::show(view, &state.local_call(), &name)?;
             Ok(Page { title, section: "/attesters", live: view.survey.is_none(), body })
         })
         .await
@@ -487,7 +498,7 @@ async fn show_attester(State(state): SharedState, Path(name): Path<String>) -> R
 
 async fn show_builds(State(state): SharedState) -> Response {
     let page = async {
-        let mut in_commands = running::list(state.machine.home())?;
+        let mut in_commands = running::list(state.call.machine.home())?;
         in_commands.retain(|running| running.pid != std::process::id());
         let monitor = state.session.monitor().await?;
         let body = builds::builds(&monitor.live.activity(), &in_commands, state.watches);
@@ -500,13 +511,8 @@ async fn show_policy(State(state): SharedState, query: QueryResult<policy::Wante
     state
         .page(Need::Survey, move |state, _, view| {
             let Some(survey) = view.survey else { return Ok(one_moment()) };
-            let body = policy::policy(
-                &state.machine,
-                view.store,
-                view.board,
-                survey,
-                &parse_query(query)?,
-            )?;
+            let body =
+                policy::policy(&state.call, view.store, view.board, survey, &parse_query(query)?)?;
             Ok(Page { title: "Policy".into(), section: "/policy", live: false, body })
         })
         .await

@@ -5,23 +5,23 @@ use data_encoding::BASE64;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use node::{
     attest,
-    fetch::internal::release,
-    internal::{
-        packages::Status,
-        summaries::{Row, Summary},
+    fetch::release,
+    machine::{
+        Match,
+        votes::{
+            packages::Status,
+            summaries::{Row, Summary},
+        },
     },
-    machine::Match,
-    mirror::internal::{Invitation, hosting::GENERATOR},
+    mirror::{hosting::GENERATOR, invitation::Invitation},
     shell::quote,
 };
 use protocol::name::Name;
 use report::{
     group,
-    internal::{
-        packages::mark,
-        standings::{BuilderStanding, Standings},
-    },
     output::{self, Style, count},
+    packages::mark,
+    standings::{BuilderStanding, Standings},
 };
 use sha2::{Digest as _, Sha256};
 use trust::{date::Day, group::Document, ledger::Voters, roster::SELF};
@@ -84,7 +84,7 @@ pub fn render(state: &GroupPage<'_>) -> String {
                 h2 id="builders" { "Who builds" }
                 (state.members())
                 ul {
-                    @for rule in report::internal::group_rules(document) { li.sentence { (rule.replace('`', "")) "." } }
+                    @for rule in report::group::rules(document) { li.sentence { (rule.replace('`', "")) "." } }
                     li { "A change needs " (group::Admins::new(document)) "." }
                 }
                 h2 id="packages" { "Packages" }

@@ -12,8 +12,7 @@ macro_rules! themed {
 }
 
 pub mod dashboard;
-mod group_page;
 #[doc(hidden)]
-pub mod internal;
+pub mod group_page;
 mod listener;
 pub mod site;

@@ -3,7 +3,7 @@
 
 pub mod address;
 #[doc(hidden)]
-pub mod internal;
+pub mod pins;
 pub mod rule;
 pub mod text;
 
@@ -54,6 +54,25 @@ pub enum Permission {
     Connect(#[serde(with = "crate::text")] Destination),
 }
 
+/// The effect of a permission. [`Permission`] cannot get further variants, so newer kinds of access
+/// are stored as paths that do not exist. For example, reading `/..../git` means doing without Git.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Meaning<'p> {
+    Read(&'p str),
+    Write(&'p str),
+    /// The program may read files with this pattern in the parent directories.
+    Settings(&'p str),
+    /// This native command counts as absent. `*` stands for all of them.
+    Without(&'p str),
+    /// The program may use all files and variables.
+    Everything,
+    CurrentDirectory,
+    Variable(&'p str),
+    Listen(SocketAddr),
+    Connect(&'p Destination),
+}
+
 /// A stored permission whose value has not been validated.
 #[derive(Deserialize)]
 struct Unchecked {
@@ -69,6 +88,37 @@ impl TryFrom<Unchecked> for Permission {
     }
 }
 
+#[doc(hidden)]
+impl Permission {
+    /// Returns the permission to treat a native command as absent. `*` stands for all of them.
+    pub fn without(command: &str) -> Result<Self, String> {
+        match Self::from_user("read", format!("{WITHOUT}{command}")) {
+            Ok(permission) if !command.contains('/') => Ok(permission),
+            _ => Err(format!("expected the name of a command or `*`, found {command:?}")),
+        }
+    }
+
+    pub fn meaning(&self) -> Meaning<'_> {
+        match self {
+            Self::Read(path) => {
+                if let Some(pattern) = path.strip_prefix(ABOVE) {
+                    Meaning::Settings(pattern)
+                } else if let Some(command) = path.strip_prefix(WITHOUT) {
+                    Meaning::Without(command)
+                } else {
+                    Meaning::Read(path)
+                }
+            }
+            Self::Write(path) if path == EVERYTHING => Meaning::Everything,
+            Self::Write(path) => Meaning::Write(path),
+            Self::Env(name) if name == "PWD" => Meaning::CurrentDirectory,
+            Self::Env(name) => Meaning::Variable(name),
+            Self::Listen(address) => Meaning::Listen(*address),
+            Self::Connect(destination) => Meaning::Connect(destination),
+        }
+    }
+}
+
 impl Permission {
     /// Returns the permission for all files and variables, which only the user can add.
     pub fn everything() -> Self {
@@ -78,26 +128,23 @@ impl Permission {
     /// Returns `true` for the variable `PWD`. A program that declares it learns the path of the
     /// current directory, and must make all of its paths absolute. It needs no approval.
     pub fn is_current_directory(&self) -> bool {
-        matches!(self, Self::Env(name) if name == "PWD")
+        self.meaning() == Meaning::CurrentDirectory
     }
 
     /// Returns the pattern of a permission to read settings in parent directories.
     pub fn settings(&self) -> Option<&str> {
-        let Self::Read(path) = self else { return None };
-        path.strip_prefix(ABOVE)
+        let Meaning::Settings(pattern) = self.meaning() else { return None };
+        Some(pattern)
     }
 
     /// Parses an element of the `access` field named by `kind`. Rejects values that could mislead
     /// the user.
     pub fn new(kind: &str, value: String) -> Result<Self, String> {
-        match Self::parse(kind, value, VALUE_BYTES_MAX)? {
-            permission if permission == Self::everything() => {
-                Err("only a user can allow all files".into())
-            }
-            permission if internal::absent_command(&permission).is_some() => {
-                Err("only a user can let a command count as absent".into())
-            }
-            permission => Ok(permission),
+        let permission = Self::parse(kind, value, VALUE_BYTES_MAX)?;
+        match permission.meaning() {
+            Meaning::Everything => Err("only a user can allow all files".into()),
+            Meaning::Without(_) => Err("only a user can let a command count as absent".into()),
+            _ => Ok(permission),
         }
     }
 
@@ -149,20 +196,17 @@ pub fn from_user<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Access, D:
 
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            _ if let Some(pattern) = self.settings() => {
-                write!(f, "read {pattern} in parent directories")
-            }
-            _ if let Some(command) = internal::absent_command(self) => match command {
-                "*" => f.write_str("do without all native commands"),
-                _ => write!(f, "do without the native command {command}"),
-            },
-            _ if *self == Self::everything() => f.write_str("use all your files and variables"),
-            Self::Read(path) => write!(f, "read {path}"),
-            Self::Write(path) => write!(f, "read and write {path}"),
-            Self::Env(name) => write!(f, "read the variable {name}"),
-            Self::Listen(address) => write!(f, "accept connections on {address}"),
-            Self::Connect(destination) => write!(f, "connect to {destination}"),
+        match self.meaning() {
+            Meaning::Read(path) => write!(f, "read {path}"),
+            Meaning::Write(path) => write!(f, "read and write {path}"),
+            Meaning::Settings(pattern) => write!(f, "read {pattern} in parent directories"),
+            Meaning::Without("*") => f.write_str("do without all native commands"),
+            Meaning::Without(command) => write!(f, "do without the native command {command}"),
+            Meaning::Everything => f.write_str("use all your files and variables"),
+            Meaning::CurrentDirectory => f.write_str("read the variable PWD"),
+            Meaning::Variable(name) => write!(f, "read the variable {name}"),
+            Meaning::Listen(address) => write!(f, "accept connections on {address}"),
+            Meaning::Connect(destination) => write!(f, "connect to {destination}"),
         }
     }
 }

@@ -5,15 +5,24 @@
 //! only the signature is missing, and [`unsigned_builds`] finds the result.
 #![forbid(unsafe_code)]
 
-pub mod group;
 #[doc(hidden)]
-pub mod internal;
+pub mod audience;
+#[doc(hidden)]
+pub mod envelope;
+pub mod group;
 pub mod intoto;
 pub mod judgement;
 pub mod key;
-mod news;
+#[doc(hidden)]
+pub mod news;
+#[doc(hidden)]
+pub mod predicates;
+#[doc(hidden)]
+pub mod public_key;
 pub mod sharing;
 pub mod summary;
+#[doc(hidden)]
+pub mod ties;
 
 use std::{sync::Arc, time::Duration};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use eval::internal::notes::Declared;
+use eval::notes::Declared;
 use protocol::{derivation::Fetch, location::Location};
 
 use crate::{
@@ -81,7 +81,7 @@ impl Component {
                 Purl::new("deb", &format!("debian/{source}"), version)
             }
             Location::Url(url) => {
-                shown = fetch::internal::service::without_secrets(url.as_str());
+                shown = fetch::service::without_secrets(url.as_str());
                 // Many projects call their archive `v1.0.tar.gz`.
                 let checksum = Checksum::parse(&fetch.sri.to_string())
                     .map(|Checksum { bits, hex }| ("checksum".into(), format!("sha{bits}:{hex}")));

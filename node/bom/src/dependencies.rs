@@ -7,7 +7,7 @@ use eval::Evaluation;
 use protocol::{
     derivation::{Build, Fetch, Input, Kind},
     id::{DerivationId, NarHash},
-    internal::intoto::digest,
+    intoto::parts::digest,
     name::Name,
 };
 use serde_json::{Value, json};

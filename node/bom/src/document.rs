@@ -2,7 +2,7 @@
 //! and a version for every component. The NTIA counts the last two among the minimum elements.
 
 use data_encoding::HEXLOWER;
-use fetch::internal::public_url::public_url;
+use fetch::public_url::public_url;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use protocol::{location::Location, sri::Sri};
 use serde::Serialize;

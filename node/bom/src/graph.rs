@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eval::{
     Derivations, Root,
-    internal::notes::{Declared, Note},
+    notes::{Declared, Note},
 };
 use protocol::{
     derivation::{Build, Derivation, Input, Kind, Recipe},

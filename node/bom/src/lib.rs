@@ -7,15 +7,20 @@
 //! ```
 #![forbid(unsafe_code)]
 
-mod bill;
-mod component;
-mod cyclonedx;
-mod dependencies;
-mod document;
-mod graph;
 #[doc(hidden)]
-pub mod internal;
+pub mod bill;
+mod component;
+#[doc(hidden)]
+pub mod cyclonedx;
+#[doc(hidden)]
+pub mod dependencies;
+#[doc(hidden)]
+pub mod document;
+#[doc(hidden)]
+pub mod graph;
 mod licenses;
-mod osv;
+#[doc(hidden)]
+pub mod osv;
 mod purl;
-mod spdx;
+#[doc(hidden)]
+pub mod spdx;

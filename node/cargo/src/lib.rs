@@ -13,11 +13,10 @@ mod config;
 mod flags;
 mod graph;
 mod ignored;
-#[doc(hidden)]
-pub mod internal;
 mod lock;
 mod manifest;
-mod modules;
+#[doc(hidden)]
+pub mod modules;
 mod origin;
 mod outline;
 mod package_spec;
@@ -25,7 +24,8 @@ mod patches;
 mod paths;
 mod platform;
 mod profile;
-mod project;
+#[doc(hidden)]
+pub mod project;
 mod schema;
 mod units;
 mod workspace;

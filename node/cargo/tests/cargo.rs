@@ -8,7 +8,7 @@ use std::{
 
 use cargo_plan::{
     Error, Kind, Options, Outline,
-    internal::project::{self, Planned},
+    project::{self, Planned},
 };
 use protocol::{glob::Glob, nar::Index};
 use serde_json::{Value, json};

@@ -216,7 +216,7 @@ fn restrict_streams(linker: &mut Linker<Guest>) -> Result<()> {
 
 /// Fails if a path has the name of a project's pins in it.
 fn spare_pins(path: String) -> FsResult<String> {
-    if path.split(['/', '\\']).any(access::internal::is_pin_name) { refusal() } else { Ok(path) }
+    if path.split(['/', '\\']).any(access::pins::is_pin_name) { refusal() } else { Ok(path) }
 }
 
 /// Keeps a component that has whole directories from changing pins, or from linking to them.

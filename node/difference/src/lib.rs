@@ -19,10 +19,9 @@
 
 mod archive;
 mod bytes;
-mod component;
-mod content;
 #[doc(hidden)]
-pub mod internal;
+pub mod component;
+mod content;
 mod limits;
 mod render;
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use cargo_plan::{
     Locked, Outline,
-    internal::project::{self, Planned, Request},
+    project::{self, Planned, Request},
 };
 use jrsonnet_evaluator::{Error, ObjValueBuilder, Result, Val, function::FuncVal};
 use protocol::glob::Glob;
@@ -68,8 +68,7 @@ fn arguments(session: &Rc<Session>, call: &Call<'_>) -> Result<(Val, Request)> {
 /// Implements `cargoModules(src, options)`.
 pub(super) fn modules(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     let (src, request) = arguments(session, call)?;
-    let modules =
-        cargo_plan::internal::modules::selected(&workspace_outline(session, &src)?, &request);
+    let modules = cargo_plan::modules::selected(&workspace_outline(session, &src)?, &request);
     Ok(to_jsonnet(&modules.map_err(|error| plan_error(session, &error))?))
 }
 

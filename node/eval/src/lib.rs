@@ -32,23 +32,24 @@ mod answers;
 mod attribute;
 mod cached;
 mod cargo;
-mod checkout;
+#[doc(hidden)]
+pub mod checkout;
 mod contents;
 mod error;
 mod files;
 mod handle;
 mod imports;
-#[doc(hidden)]
-pub mod internal;
 mod json;
 mod library;
 mod mistakes;
 mod native;
 mod nesting;
-mod notes;
+#[doc(hidden)]
+pub mod notes;
 mod omitted;
 mod parent;
-mod probe;
+#[doc(hidden)]
+pub mod probe;
 mod read;
 mod record;
 mod run;
@@ -56,7 +57,8 @@ mod session;
 mod standard;
 mod stderr;
 mod vendored;
-mod warning;
+#[doc(hidden)]
+pub mod warning;
 mod wire;
 mod worker;
 

@@ -9,7 +9,7 @@ mod probes;
 pub(super) mod watching;
 
 use jrsonnet_evaluator::{IStr, ObjValue, Val};
-use protocol::internal::spelling::nearest;
+use protocol::spelling::nearest;
 
 use crate::{
     error::{EvalError, Fault, SourceLocation},

@@ -9,8 +9,8 @@ use std::{
 use jrsonnet_evaluator::{IStr, ObjValue, Result, Val};
 use protocol::{
     glob::Glob,
-    internal::spelling::nearest,
     name::{GuestPath, Name},
+    spelling::nearest,
 };
 
 use super::{

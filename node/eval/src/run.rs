@@ -25,7 +25,7 @@ use jrsonnet_evaluator::{
     },
     stack::limit_stack_depth,
 };
-use protocol::{internal::spelling::nearest, name::Name};
+use protocol::{name::Name, spelling::nearest};
 
 /// Maximum depth to which nested objects are searched for derivations.
 const SEARCH_DEPTH_MAX: usize = 32;

@@ -3,9 +3,11 @@
 use std::sync::{Arc, OnceLock};
 
 use sandbox::{
-    internal::requests::{self, Request},
     spawn::{self, SpawnError},
-    wasi::{self, End, Guest},
+    wasi::{
+        self, End, Guest,
+        requests::{self, Request},
+    },
 };
 use wasmtime::{
     AsContextMut, Caller, Linker, Memory, Module, Result, Store, ThrownException, Trap, TypedFunc,

@@ -21,17 +21,17 @@ mod failed_test;
 mod files;
 mod frames;
 mod instance;
-#[doc(hidden)]
-pub mod internal;
 mod job;
 mod limits;
 mod loader;
 mod modules;
 mod optimizer;
-mod probe;
+#[doc(hidden)]
+pub mod probe;
 mod programs;
 pub mod remote;
-mod shell;
+#[doc(hidden)]
+pub mod shell;
 mod supervisor;
 mod trap;
 mod worker;

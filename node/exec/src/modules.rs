@@ -470,8 +470,8 @@ fn keyed_digest(key: &[u8; 32], path: &Path, file: &Path) -> io::Result<blake3::
     let mut hasher = blake3::Hasher::new_keyed(key);
     hasher.update(&(name.len() as u64).to_le_bytes()).update(name);
     let is_long = fs::metadata(file)?.len() >= store::PARALLEL_HASH_BYTES_MIN as u64;
-    let parallel = is_long
-        .then(|| store::internal::cores::on_all(|| hasher.update_mmap_rayon(file).map(drop)));
+    let parallel =
+        is_long.then(|| store::cores::on_all(|| hasher.update_mmap_rayon(file).map(drop)));
     parallel.flatten().unwrap_or_else(|| hasher.update_mmap(file).map(drop))?;
     Ok(hasher.finalize())
 }

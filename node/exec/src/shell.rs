@@ -10,9 +10,9 @@
 
 mod console;
 mod files;
-pub(crate) mod messages;
-pub(crate) mod steps;
-pub(crate) mod worker;
+pub mod messages;
+pub mod steps;
+pub mod worker;
 
 use std::{
     io::BufReader,

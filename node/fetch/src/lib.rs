@@ -33,32 +33,41 @@ use self::{
     partial::{Partial, Verification, disk_error},
 };
 
-mod cargo;
+#[doc(hidden)]
+pub mod cargo;
 mod client;
 mod config;
-mod debian;
-mod debian_version;
+#[doc(hidden)]
+pub mod debian;
+#[doc(hidden)]
+pub mod debian_version;
 mod error;
 mod fallback;
 mod forward;
-mod git;
+#[doc(hidden)]
+pub mod git;
 mod go;
 mod http;
 #[doc(hidden)]
-pub mod internal;
-mod logins;
+pub mod logins;
 pub mod newest;
 mod npm;
 mod npm_shortcut;
-mod origin;
+#[doc(hidden)]
+pub mod origin;
 mod partial;
-mod probe;
-mod project;
+#[doc(hidden)]
+pub mod probe;
+#[doc(hidden)]
+pub mod project;
 mod proxy;
-mod public_url;
+#[doc(hidden)]
+pub mod public_url;
 mod pypi;
-mod release;
-mod service;
+#[doc(hidden)]
+pub mod release;
+#[doc(hidden)]
+pub mod service;
 mod settings;
 
 pub use self::{

@@ -204,7 +204,7 @@ fn query_follows_only_redirects_that_keep_its_method() {
         Ok(())
     });
     let config = Config { private_hosts: vec![server.address.clone()], ..Config::default() };
-    let service = fetch::internal::service::Service::new(&config, &server.url("/")).unwrap();
+    let service = fetch::service::Service::new(&config, &server.url("/")).unwrap();
     let post = |status| service.post(&[status], &"query".into());
     assert_eq!(
         ["307", "308", "302", "303"].map(|status| post(status).is_ok()),

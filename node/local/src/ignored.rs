@@ -1,7 +1,8 @@
 //! Finds the files in a directory that a project does not track. They differ between checkouts of
 //! one commit, and often hold secrets.
 
-pub(crate) mod git;
+#[doc(hidden)]
+pub mod git;
 
 use std::{
     fs, io,

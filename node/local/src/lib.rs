@@ -5,11 +5,11 @@ pub mod builtin;
 pub mod cache;
 pub mod document;
 pub mod ignored;
-#[doc(hidden)]
-pub mod internal;
 pub mod originals;
-mod records;
+#[doc(hidden)]
+pub mod records;
 pub mod source;
-mod staging;
+#[doc(hidden)]
+pub mod staging;
 pub mod tree;
 pub mod verified;

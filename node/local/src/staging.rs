@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use access::internal::STAGING_PREFIX as PREFIX;
+use access::pins::STAGING_PREFIX as PREFIX;
 use platform::{files, locks};
 use tempfile::TempDir;
 

@@ -1,7 +1,7 @@
 //! Reads from mirrors. A mirror that fails is reported, and the next one is asked.
 
 mod archives;
-pub(crate) mod envelopes;
+pub mod envelopes;
 mod excerpts;
 mod feeds;
 mod requests;
@@ -16,7 +16,7 @@ use std::{
 
 use fetch::{
     FetchError, Web,
-    internal::logins::{Delivery, Logins, Source, VARIABLE},
+    logins::{Delivery, Logins, Source, VARIABLE},
 };
 use trust::{
     group::{Chain, Document, GroupError},

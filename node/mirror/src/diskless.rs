@@ -65,9 +65,8 @@ pub fn sign(
 
         let claims = file.statements.iter().filter_map(ActionClaim::from_statement);
         let mut claimed = BTreeSet::from_iter(claims.map(|claim| claim.action));
-        let is_ahead = statuses
-            .get(&key)
-            .is_some_and(|status| attest::internal::news::is_ahead(status, &file.head()));
+        let is_ahead =
+            statuses.get(&key).is_some_and(|status| attest::news::is_ahead(status, &file.head()));
         let is_new = |body: &Body| {
             is_ahead || file.statements.iter().all(|signed| signed.statement().body != *body)
         };

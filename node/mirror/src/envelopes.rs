@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use attest::internal::envelope::Envelope;
+use attest::envelope::Envelope;
 use protocol::{
     evidence::Evidence,
     id::ActionId,

@@ -7,16 +7,20 @@
 //! A mirror needs no trust: each file is checked against a signature or a hash. All functions block.
 #![forbid(unsafe_code)]
 
-mod client;
+#[doc(hidden)]
+pub mod client;
 mod destination;
 pub mod diskless;
-mod envelopes;
-mod excerpt;
+#[doc(hidden)]
+pub mod envelopes;
+#[doc(hidden)]
+pub mod excerpt;
 mod feed_file;
-mod hosting;
+#[doc(hidden)]
+pub mod hosting;
 pub mod index;
 #[doc(hidden)]
-pub mod internal;
+pub mod invitation;
 mod link;
 pub mod push;
 

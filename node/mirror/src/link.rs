@@ -43,7 +43,7 @@ impl Address {
         }
         let text = protocol::text::pasted(text);
         let (address, fragment) = text.split_once('#').unwrap_or((&text, ""));
-        Ok((address.parse()?, protocol::internal::capitals::lowered(fragment)))
+        Ok((address.parse()?, protocol::capitals::lowered(fragment)))
     }
 
     pub(crate) fn join(&self, path: &str) -> Url {

@@ -29,7 +29,8 @@ pub fn archives(to: &Destination, store: &Store, nars: &[NarHash]) -> Result<Vec
 }
 
 /// Like [`archives`]. With `splits`, a large archive becomes several files.
-pub(crate) fn archives_or_parts(
+#[doc(hidden)]
+pub fn archives_or_parts(
     to: &Destination,
     store: &Store,
     nars: &[NarHash],

@@ -30,7 +30,7 @@ use libp2p::{
     swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
 };
 use protocol::{limits, message};
-use replication::internal::peering::{INCOMING_PEERS_MAX, OUTGOING_PEERS_MAX};
+use replication::peering::{INCOMING_PEERS_MAX, OUTGOING_PEERS_MAX};
 
 use super::{
     BLOB, Config, QUERY, gate::Gate, handshakes, providers::Providers, relay_client, streams,

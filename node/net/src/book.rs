@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, io, path::Path};
 
 use libp2p::{Multiaddr, PeerId};
-use local::internal::records::Records;
+use local::records::Records;
 use protocol::id::GroupId;
 use serde::{Deserialize, Serialize};
 

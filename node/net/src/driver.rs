@@ -54,7 +54,7 @@ use std::{
 };
 
 use attest::{
-    internal::audience::Audience,
+    audience::Audience,
     judgement::{RosterFile, TrustStateError},
     key::{KeyFileError, Keys},
 };
@@ -62,16 +62,13 @@ use futures::StreamExt as _;
 use libp2p::{Multiaddr, PeerId, Stream, Swarm, gossipsub::MessageId};
 use protocol::{
     id::NarHash,
-    internal::swarm::Message,
     key::{AttesterKey, SigningKey},
     message::{Request, Response},
     rebuild_request::RebuildRequest,
+    swarm::Message,
     time::Time,
 };
-use replication::{
-    Input, LookupKey, PieceResult, Replicator,
-    internal::{Signal, Swarming as _},
-};
+use replication::{Input, LookupKey, PieceResult, Replicator, signals::Signal};
 use serde_json::Value;
 use store::{AddArchiveError, LookupError, Store};
 use tokio::{
@@ -128,7 +125,8 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Maximum time for which a member's node delays its end until a peer has its last votes.
-pub(crate) const FAREWELL_TIMEOUT: Duration = Duration::from_secs(4);
+#[doc(hidden)]
+pub const FAREWELL_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// An error that can occur while starting a node.
 #[derive(Debug, thiserror::Error)]
@@ -208,7 +206,7 @@ pub struct Driver {
     connected: BTreeMap<PeerId, ConnectedPeer>,
     dials: Dials,
     reach: Reach,
-    pub(crate) relay_rate: RelayRate,
+    relay_rate: RelayRate,
     table: Table,
     /// Nodes on the local network, each with one of its addresses.
     neighbours: BTreeMap<PeerId, Multiaddr>,
@@ -253,6 +251,12 @@ struct LostFeed {
 }
 
 impl Driver {
+    /// Sets the rate that all connections share which this node relays.
+    #[doc(hidden)]
+    pub fn limit_relay(&self, bytes_per_second: u64) {
+        self.relay_rate.set(bytes_per_second);
+    }
+
     /// Creates a node for a store. The node listens on the configured addresses, and passes its
     /// events to `on_event`.
     pub fn new(

@@ -21,7 +21,8 @@
 //! driver accepts, ignores or rejects it.
 #![forbid(unsafe_code)]
 
-mod addresses;
+#[doc(hidden)]
+pub mod addresses;
 mod behaviour;
 pub mod blob;
 mod book;
@@ -30,17 +31,20 @@ pub mod control;
 pub mod driver;
 mod frame;
 mod gate;
-mod handshakes;
 #[doc(hidden)]
-pub mod internal;
+pub mod handle;
+mod handshakes;
 mod node_id;
 pub mod peers;
 mod ports;
 mod providers;
-mod query;
+#[doc(hidden)]
+pub mod query;
 mod relay_client;
 mod relay_rate;
 mod streams;
+#[doc(hidden)]
+pub mod tickets;
 
 use std::time::Duration;
 
@@ -72,7 +76,7 @@ pub(crate) const QUERY: StreamProtocol = StreamProtocol::new(message::QUERY_PROT
 pub(crate) const BLOB: StreamProtocol = StreamProtocol::new(message::BLOB_PROTOCOL);
 
 /// Stream protocol for greetings, holdings and the versions of a group.
-pub(crate) const SWARM: StreamProtocol = StreamProtocol::new(protocol::internal::swarm::PROTOCOL);
+pub(crate) const SWARM: StreamProtocol = StreamProtocol::new(protocol::swarm::PROTOCOL);
 
 pub(crate) const EXECUTE: StreamProtocol = StreamProtocol::new("/assize/execute/1");
 

@@ -8,8 +8,6 @@
 
 mod budget;
 mod files;
-#[doc(hidden)]
-pub mod internal;
 mod pins;
 pub mod profile;
 pub mod program;
@@ -19,8 +17,10 @@ mod screen;
 mod script;
 mod signals;
 mod system;
-mod unit;
-mod view;
+#[doc(hidden)]
+pub mod unit;
+#[doc(hidden)]
+pub mod view;
 
 use std::{
     ffi::OsString,

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use access::internal::{PIN_FILES, TOOLS_DIRECTORY, TOOLS_FILE, is_pin_name};
+use access::pins::{PIN_FILES, TOOLS_DIRECTORY, TOOLS_FILE, is_pin_name};
 use platform::{
     paths::folded,
     posix::fs::{Stat, stat},

@@ -21,13 +21,15 @@
 //! opens the store.
 
 mod allowed;
-pub(crate) mod commands;
+#[doc(hidden)]
+pub mod commands;
 mod copies;
 mod extras;
 mod launch;
 mod launcher;
 mod manifest;
-pub(crate) mod projects;
+#[doc(hidden)]
+pub mod projects;
 mod variables;
 
 use std::{

@@ -10,13 +10,11 @@ use std::{
 };
 
 use platform::{
-    internal::{
-        children::{pipe, redirect},
-        termios::{self, Settings},
-    },
+    children::{pipe, redirect},
     posix::io::{
         OwnedFd, Result, fcntl_dupfd_cloexec, into_file, is_terminal, readv, standard, writev,
     },
+    termios::{self, Settings},
 };
 
 /// Followed by `h`, this sequence shows the alternate screen. `l` leaves it.

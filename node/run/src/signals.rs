@@ -123,8 +123,8 @@ impl Signals {
     pub(crate) fn fork(&self, enter: impl FnOnce()) -> Result<i32, Errno> {
         let old = self.first_bell().ok_or(Errno::NOSYS)?.newest();
         let new = Bell::new().ok().flatten().ok_or(Errno::MFILE)?;
-        platform::internal::watch_signal_too(SIGCHLD).or(Err(Errno::NOSYS))?;
-        platform::internal::children::fork(|| {
+        platform::signals::watch_too(SIGCHLD).or(Err(Errno::NOSYS))?;
+        platform::children::fork(|| {
             enter();
             old.next.get_or_init(|| new.into());
             self.pending.store(0, SeqCst);
@@ -285,7 +285,7 @@ impl Signals {
             let ends_stopped_run = signal == SIGTERM && !is_child && self.is_stopped();
             watcher.view.leave();
             if ends_stopped_run {
-                platform::internal::children::exit(INCOMPLETE as u8);
+                platform::children::exit(INCOMPLETE as u8);
             }
             host::die_of(signal);
         }
@@ -301,7 +301,7 @@ impl Signals {
             && self.watcher.get().is_some()
         {
             // If this fails, the signal keeps its default action.
-            let _ = platform::internal::watch_signal_too(signal as i32);
+            let _ = platform::signals::watch_too(signal as i32);
         }
         Some(match new {
             Some(new) => disposition.swap(new.min(HANDLE), SeqCst),

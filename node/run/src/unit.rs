@@ -14,7 +14,7 @@ use std::{
 };
 
 use platform::{
-    internal::children,
+    children,
     posix::{
         event::{self, PollFd, PollFlags, Timespec},
         io::{Errno, OwnedFd, Result},

@@ -8,7 +8,7 @@ mod arguments;
 mod child;
 mod identities;
 mod links;
-pub(crate) mod notices;
+pub mod notices;
 mod projects;
 mod refusals;
 mod scratch;

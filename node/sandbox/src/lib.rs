@@ -16,8 +16,6 @@ pub mod errno;
 pub mod execution;
 pub mod failure;
 mod imports;
-#[doc(hidden)]
-pub mod internal;
 pub mod memory;
 pub mod module;
 pub mod recorder;

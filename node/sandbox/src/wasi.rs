@@ -9,7 +9,8 @@
 mod calls;
 mod pipe;
 mod progress;
-pub(crate) mod requests;
+#[doc(hidden)]
+pub mod requests;
 
 use std::{
     iter,

@@ -1,28 +1,21 @@
 //! Passes notices to the front ends of released programs, which expect texts.
 
-use std::sync::Arc;
+use crate::machine::{Frontend, notice::Notice};
 
-use crate::machine::{Frontend, console::Console, notice::Notice};
-
-/// A console that calls [`Frontend::note`], [`Frontend::warn`] and [`Frontend::doubt`]. Its texts
-/// name no commands, because the program has its own.
-pub(crate) struct AsText(pub(crate) Arc<dyn Frontend>);
-
-impl Console for AsText {
-    fn notice(&self, notice: Notice<'_>) {
-        let Self(frontend) = self;
-        let text = fact(&notice);
-        match notice {
-            Notice::UnconfirmedFetch { action, .. }
-            | Notice::Disputed { action, .. }
-            | Notice::Dissent { action, .. } => frontend.doubt(action, &text),
-            Notice::UsingProjectAbove { .. }
-            | Notice::FetchingCommit { .. }
-            | Notice::WaitingForMirror(_) => frontend.note(&text),
-            Notice::HidesCommand(hidden) if !hidden.is_effective => frontend.note(&text),
-            _ if text.is_empty() => {}
-            _ => frontend.warn(&text),
-        }
+/// Calls [`Frontend::note`], [`Frontend::warn`] or [`Frontend::doubt`]. The texts name no commands,
+/// because the program has its own.
+pub(crate) fn send_as_text(frontend: &(impl Frontend + ?Sized), notice: &Notice<'_>) {
+    let text = fact(notice);
+    match notice {
+        Notice::UnconfirmedFetch { action, .. }
+        | Notice::Disputed { action, .. }
+        | Notice::Dissent { action, .. } => frontend.doubt(action, &text),
+        Notice::UsingProjectAbove { .. }
+        | Notice::FetchingCommit { .. }
+        | Notice::WaitingForMirror(_) => frontend.note(&text),
+        Notice::HidesCommand(hidden) if !hidden.is_effective => frontend.note(&text),
+        _ if text.is_empty() => {}
+        _ => frontend.warn(&text),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The errors of a machine. Exit codes and hints are left to the front end.
 
 pub(crate) mod exports;
-pub(crate) mod extra;
+pub mod extra;
 
 use std::{io, path::PathBuf};
 

@@ -11,8 +11,9 @@ use protocol::{
 use store::StoreEvent;
 use trust::{group::Document, verdict::Verdict};
 
+use super::notice::{BuildReason, Notice, Recipe};
 use crate::{
-    compat::MigrationError,
+    compat::{self, MigrationError},
     realise::{self, Observer},
     release::Judged,
     schedule::Counts,
@@ -61,6 +62,27 @@ pub trait Frontend: Send + Sync {
     /// runtime.
     fn interruption(&self) -> Pin<Box<dyn Future<Output = ()>>> {
         Box::pin(std::future::pending())
+    }
+
+    /// Like [`Frontend::notify`], for the events that [`Event`] lacks. One operation may send the same
+    /// notice several times.
+    #[doc(hidden)]
+    fn notice(&self, notice: Notice<'_>) {
+        compat::notices::send_as_text(self, &notice);
+    }
+
+    /// Shows a failure other than the first one, which becomes the error of the operation.
+    #[doc(hidden)]
+    fn also_failed(&self, _failed: &realise::Failed) {}
+
+    /// Runs the recipe of a missing compiler, if the user agrees.
+    #[doc(hidden)]
+    fn offer_recipe(&self, _recipe: &Recipe) {}
+
+    /// Returns `false` if the user declines a build with this CPU time, which they have not asked for.
+    #[doc(hidden)]
+    fn accepts_build(&self, _seconds: f64, _reasons: &[BuildReason]) -> bool {
+        true
     }
 }
 

@@ -1,13 +1,13 @@
 //! Describes packages and their contents, without installing any.
 
-pub(crate) mod advisories;
-pub(crate) mod bills;
-pub(crate) mod catalogue;
+pub mod advisories;
+pub mod bills;
+pub mod catalogue;
 mod divergence;
-pub(crate) mod exports;
-pub(crate) mod failed_inputs;
-pub(crate) mod namesakes;
+pub mod exports;
+pub mod failed_inputs;
+pub mod namesakes;
 pub(crate) mod outdated;
 mod recipe_text;
-pub(crate) mod shipped_files;
-pub(crate) mod subjects;
+pub mod shipped_files;
+pub mod subjects;

@@ -1,7 +1,10 @@
 //! The facts that a machine tells its user beside [`super::Event`], which cannot grow. The crate
 //! `report` has their texts.
 
-use std::{io, path::Path};
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
 
 use fetch::FetchError;
 use protocol::{id::ActionId, key::AttesterKey, name::Name};
@@ -179,4 +182,16 @@ pub enum BuildReason {
     NoGroup,
     Unaccepted { step: Name, verdict: Verdict },
     Undelivered(RealiseError),
+}
+
+/// A script that makes a compiler on this machine.
+pub struct Recipe {
+    pub name: &'static str,
+    /// The argument by which `assize bootstrap` finds the recipe.
+    pub argument: String,
+    pub needs: &'static str,
+    pub script: PathBuf,
+    /// The directory for its files. An interrupted run continues there.
+    pub work: PathBuf,
+    pub paths: super::Paths,
 }

@@ -6,5 +6,5 @@ mod git_commits;
 pub(crate) mod locating;
 mod package_sets;
 pub(crate) mod read_outputs;
-pub(crate) mod setup;
+pub mod setup;
 pub(crate) mod updating;

@@ -1,6 +1,6 @@
 //! Publishes releases, finds them, and checks files against their sources.
 
-pub(crate) mod by_name;
+pub mod by_name;
 pub(crate) mod publishing;
 pub(crate) mod releases;
-pub(crate) mod verifying;
+pub mod verifying;

@@ -9,7 +9,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    AuthorLink, BuildOptions, Call,
+    AuthorLink, BuildOptions, Call, Frontend, Machine,
     group::contact::Contact,
     purpose::{Authorship, Feeds, Purpose},
 };
@@ -36,7 +36,13 @@ pub(crate) struct Request {
     pub(crate) contact: Arc<Mutex<Option<Contact>>>,
 }
 
+#[doc(hidden)]
 impl Call {
+    /// Returns a call with the default terms, whatever the machine's public fields say.
+    pub fn new(machine: Machine) -> Self {
+        Self { machine, request: Request::default() }
+    }
+
     /// Returns a call with changed terms. This call keeps its own.
     pub(crate) fn with(&self, change: impl FnOnce(&mut Request)) -> Self {
         let mut call = self.clone();
@@ -44,12 +50,39 @@ impl Call {
         call
     }
 
-    pub(crate) fn with_purpose(&self, purpose: Purpose) -> Self {
+    pub fn with_purpose(&self, purpose: Purpose) -> Self {
         self.with(|request| request.purpose = purpose)
     }
 
-    pub(crate) fn with_policy(&self, policy: Option<Value>) -> Self {
+    /// `policy` replaces the configured one and that of the group.
+    pub fn with_policy(&self, policy: Option<Value>) -> Self {
         self.with(|request| request.policy = policy)
+    }
+
+    /// `directory` is absolute, and serves as a further mirror.
+    pub fn with_mirror_copy(&self, directory: Option<PathBuf>) -> Self {
+        self.with(|request| request.mirror_copy = directory)
+    }
+
+    /// `options` apply to the outputs that evaluations read.
+    pub fn with_reading(&self, options: BuildOptions) -> Self {
+        self.with(|request| request.reading = options)
+    }
+
+    pub fn with_frontend(&self, frontend: Arc<dyn Frontend>) -> Self {
+        Self {
+            machine: Machine { frontend, ..self.machine.clone() },
+            request: self.request.clone(),
+        }
+    }
+
+    /// Returns a call that requests nothing from servers or peers.
+    pub fn offline(&self) -> Self {
+        self.with(|request| request.offline = true)
+    }
+
+    pub fn is_offline(&self) -> bool {
+        self.request.offline
     }
 
     /// Returns a call that builds nothing, not even for its evaluations.
@@ -61,7 +94,7 @@ impl Call {
     }
 
     /// Returns a call that uses only the store: it asks no source, and builds nothing.
-    pub(crate) fn within_store(&self) -> Self {
+    pub fn within_store(&self) -> Self {
         self.without_builds().with(|request| {
             request.offline = true;
             request.contact = Arc::default();
@@ -69,7 +102,7 @@ impl Call {
     }
 
     /// Returns a call that shows nothing, and cannot be interrupted.
-    pub(crate) fn unattended(&self) -> Self {
+    pub fn unattended(&self) -> Self {
         Self { machine: self.machine.unattended(), request: self.request.clone() }
     }
 }

@@ -9,7 +9,10 @@ use serde_json::{Value, json};
 use trust::policy::Preset;
 
 use super::{Call, Error, Event, Machine, Result};
-use crate::config::{Config, ConfigError, Remote, Settings};
+use crate::{
+    config::{Config, ConfigError, NodeSettings, Settings, WholeConfig},
+    watch::Watch,
+};
 
 /// The text before and after the policy in a configuration that `assize policy use` has written.
 const START: &str = "// While this file sets only the policy, the user's other settings apply: see docs/config.md.\n{\n  policy: ";
@@ -48,11 +51,19 @@ impl Call {
             votes.max(self.compiled_policy()?.sufficient_votes())
         })
     }
+
+    /// Lets a rebuilder supply the votes that the policy needs, and then check the other actions. With
+    /// the setting `watch.votes`, it stops at that number instead.
+    #[doc(hidden)]
+    pub fn steer_rebuilder(self, mut watch: Watch) -> Result<Watch> {
+        watch.checks = (!self.machine.limits_votes()?).then(Default::default);
+        Ok(watch.with_votes(move || self.wanted_votes().ok()))
+    }
 }
 
 impl Machine {
     /// Returns `true` if the settings say at how many votes a rebuilder stops.
-    pub(crate) fn limits_votes(&self) -> Result<bool> {
+    fn limits_votes(&self) -> Result<bool> {
         let (_, settings) = self.settings()?;
         Ok(settings.get("watch").is_some_and(|watch| watch.get("votes").is_some()))
     }
@@ -69,18 +80,17 @@ impl Machine {
 
     /// Reads the configuration. Reports the user's settings that a store's file hides.
     pub fn config(&self) -> Result<Config> {
-        self.whole_config().map(|(config, _)| config)
+        Ok(self.whole_config()?.config())
     }
 
-    /// Reads the settings that [`Config`] has no fields for. Fails if any setting is invalid.
-    pub(crate) fn remote_settings(&self) -> Result<Remote> {
-        self.whole_config().map(|(_, remote)| remote)
+    #[doc(hidden)]
+    pub fn node_settings(&self) -> Result<NodeSettings> {
+        Ok(self.whole_config()?.node())
     }
 
-    pub(crate) fn whole_config(&self) -> Result<(Config, Remote)> {
-        let (path, mut settings) = self.settings()?;
-        let remote = Remote::take(&mut settings).map_err(|error| failed(path, error))?;
-        Ok((Config::from_settings(settings).map_err(|error| failed(path, error))?, remote))
+    pub(crate) fn whole_config(&self) -> Result<WholeConfig> {
+        let (path, settings) = self.settings()?;
+        WholeConfig::from_settings(settings).map_err(|error| failed(path, error))
     }
 
     pub(crate) fn invalid_setting(&self, key: &str, why: impl std::fmt::Display) -> Error {

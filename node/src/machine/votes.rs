@@ -1,12 +1,12 @@
 //! Collects, judges and signs votes.
 
 mod dissent;
-pub(crate) mod judging;
+pub mod judging;
 pub(crate) mod lineage;
-pub(crate) mod listings;
-pub(crate) mod packages;
+pub mod listings;
+pub mod packages;
 pub(crate) mod peers;
-pub(crate) mod producers;
+pub mod producers;
 pub(crate) mod roster;
 pub(crate) mod signing;
-pub(crate) mod summaries;
+pub mod summaries;

@@ -14,7 +14,7 @@ pub fn worker() -> Option<ExitCode> {
         ["worker", "evaluate"] => eval::worker(source::hash),
         ["worker", "remote"] => exec::remote::main(),
         ["worker", "build"] => exec::worker_main(),
-        ["worker", "shell"] => exec::internal::shell::worker_main(),
+        ["worker", "shell"] => exec::shell::worker::main(),
         ["worker", "compile", memory] => exec::compile(memory.parse().ok()?, Tier::Optimized),
         ["worker", "compile", memory, "--baseline"] => {
             exec::compile(memory.parse().ok()?, Tier::Baseline)

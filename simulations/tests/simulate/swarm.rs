@@ -1,4 +1,4 @@
-use simulations::internal::swarm;
+use simulations::swarm;
 
 #[test]
 fn ten_thousand_nodes_outlive_their_listed_servers() {

@@ -3,12 +3,11 @@
 //! The modules name operations by their purpose. `unix` and `windows` implement the same functions,
 //! and `unix` documents them.
 
-mod acl;
+#[doc(hidden)]
+pub mod acl;
 pub mod confine;
 pub mod files;
 pub mod host;
-#[doc(hidden)]
-pub mod internal;
 pub mod locks;
 mod names;
 pub mod paths;
@@ -29,6 +28,8 @@ use unix as family;
 #[cfg(windows)]
 use windows as family;
 
+#[doc(hidden)]
+pub use family::{children, termios};
 pub use family::{ipc, posix, records, signals, terminal};
 
 use std::time::{SystemTime, UNIX_EPOCH};

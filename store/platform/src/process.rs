@@ -15,7 +15,8 @@ pub use crate::family::process::*;
 pub use crate::types::Death;
 
 /// The variable with which tests make the kernel kill a worker at a forbidden system call.
-pub(crate) const STRICT: &str = "ASSIZE_TEST_STRICT";
+#[doc(hidden)]
+pub const STRICT: &str = "ASSIZE_TEST_STRICT";
 
 /// Returns the command `assize worker <kind>`. The worker gets only the variables that the system
 /// needs, because others may contain secrets.

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use node::attest::internal::{envelope::Envelope, public_key};
+use node::attest::{envelope::Envelope, public_key};
 use protocol::statement::Unverified;
 use serde_json::Value;
 use tests::repository;

@@ -10,9 +10,9 @@ use std::{
 use ed25519_dalek::SigningKey;
 use node::{
     cache::Cache,
-    fetch::{Config, internal::logins::Logins},
+    fetch::{Config, logins::Logins},
     judgement::TrustState,
-    mirror::{Destination, Fault, Mirrors, Wanted, diskless, internal::is_valid_index},
+    mirror::{Destination, Fault, Mirrors, Wanted, diskless, excerpt::is_valid_index},
 };
 use protocol::{
     evidence,

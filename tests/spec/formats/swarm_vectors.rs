@@ -1,13 +1,11 @@
 //! The results of the vectors for swarm messages, links and passes (SPEC §0.6).
 
-use node::mirror::internal::Invitation;
+use node::mirror::invitation::Invitation;
 use protocol::{
     id::NarHash,
-    internal::{
-        secret::Secret,
-        swarm::{Greeting, HeadsDigest, Message},
-    },
     message::Response,
+    secret::Secret,
+    swarm::{Greeting, HeadsDigest, Message},
 };
 use tests::error_chain;
 

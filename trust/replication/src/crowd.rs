@@ -7,7 +7,7 @@ use std::{
 };
 
 use protocol::{
-    internal::swarm::{Holdings, PIECES_MAX, PieceSet},
+    swarm::{Holdings, PIECES_MAX, PieceSet},
     time::Time,
 };
 

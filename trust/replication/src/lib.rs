@@ -10,7 +10,7 @@
 //! * `downloads.rs`: archive downloads, piece by piece, from several peers at once.
 //! * `crowd.rs`: the pieces that peers have of unfinished downloads.
 //! * `repair.rs`: early requests for heads, after news was lost.
-//! * `internal/peering.rs`: the choice of peers.
+//! * `peering.rs`: the choice of peers.
 //! * `rebuild_requests.rs`: rebuild requests.
 //! * `unknown.rs`: storage accounting for unknown keys.
 //! * `lookups.rs`: lookups of actions and logs.
@@ -33,13 +33,15 @@ mod crowd;
 mod downloads;
 mod effect;
 mod input;
-#[doc(hidden)]
-pub mod internal;
 pub mod limits;
 mod lookups;
+#[doc(hidden)]
+pub mod peering;
 mod peers;
 mod rebuild_requests;
 mod repair;
+#[doc(hidden)]
+pub mod signals;
 mod unknown;
 mod values;
 
@@ -50,9 +52,9 @@ use std::{
 
 use protocol::{
     evidence::{Evidence, UnverifiedEvidence},
-    internal::swarm::HeadsDigest,
     key::AttesterKey,
     message::{FeedHead, Gossip, ProofsDigest, Request, Response, count_fitting},
+    swarm::HeadsDigest,
     time::Time,
 };
 

@@ -7,9 +7,9 @@ use std::{
 
 use protocol::{
     id::{NarHash, StatementId},
-    internal::swarm::HeadsDigest,
     key::AttesterKey,
     message::{FeedHead, ProofsDigest},
+    swarm::HeadsDigest,
 };
 
 use super::limits::{

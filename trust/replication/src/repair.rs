@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::internal::swarm::HeadsDigest;
+use protocol::swarm::HeadsDigest;
 
 use super::{NodeId, Replicator, limits::HEADS_INTERVAL};
 
@@ -16,12 +16,13 @@ const PAUSE_PER_HEAD: Duration = Duration::from_millis(10);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(3);
 
 impl Replicator {
-    pub(super) fn digest(&mut self) -> HeadsDigest {
+    #[doc(hidden)]
+    pub fn heads_digest(&mut self) -> HeadsDigest {
         *self.digest.get_or_insert_with(|| HeadsDigest::from_heads(self.feeds.values()))
     }
 
     pub(super) fn on_digest(&mut self, node: NodeId, theirs: HeadsDigest) {
-        let ours = self.digest();
+        let ours = self.heads_digest();
         let Some(link) = self.links.get_mut(&node) else { return };
         let is_new = link.digest.replace(theirs) != Some(theirs);
         if theirs == ours {

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, fmt};
 use protocol::{
     format::Format,
     id::GroupId,
-    internal::secret::Secret,
     key::{AttesterKey, Signature, Verifier},
     name::Name,
+    secret::Secret,
 };
 use serde_json::Value;
 
@@ -39,7 +39,23 @@ impl Document {
         Self::parse(&serde_json::to_vec_pretty(terms)?)
     }
 
-    pub(crate) fn draft(terms: &Terms, secret: Option<Secret>) -> Result<Self, GroupError> {
+    /// Returns the secret of a group that its admins have made private.
+    #[doc(hidden)]
+    pub fn secret(&self) -> Option<Secret> {
+        self.secret
+    }
+
+    /// Returns a secret that only the readers of this version's file know. The body would not do,
+    /// because its hash is public and its fields can be guessed.
+    #[doc(hidden)]
+    pub fn secret_from_signature(&self) -> Option<Secret> {
+        let signature = self.terms().admins.iter().find_map(|admin| self.signatures.get(admin))?;
+        Some(Secret::derive(signature.to_text().as_bytes()))
+    }
+
+    /// Creates a version without signatures, in the oldest format that can express it.
+    #[doc(hidden)]
+    pub fn draft(terms: &Terms, secret: Option<Secret>) -> Result<Self, GroupError> {
         #[derive(serde::Serialize)]
         struct Body {
             #[serde(flatten)]

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use protocol::{glob::Glob, internal::spelling, name::Name};
+use protocol::{glob::Glob, name::Name, spelling};
 use serde_json::{Map, Value};
 
 use super::{

@@ -1,6 +1,6 @@
 //! The exit codes and hints for [`ExportError`].
 
-use node::{internal::exports::ExportError, shell::quote};
+use node::{machine::inspect::exports::ExportError, shell::quote};
 use protocol::plain::escape_line;
 
 use super::{CliError, Code};

@@ -1,8 +1,8 @@
 //! The exit codes and hints for [`ExtraError`].
 
 use node::{
-    internal::{ExtraError, Instead},
-    mirror::internal::InvitationError,
+    machine::error::extra::{ExtraError, Instead},
+    mirror::invitation::InvitationError,
     shell::quote,
 };
 use protocol::plain::escape_line;

@@ -1,7 +1,7 @@
 //! The exit codes and hints for the errors of groups and mirrors.
 
 use node::{
-    fetch::internal::logins::{Delivery, Source},
+    fetch::logins::{Delivery, Source},
     machine::MemberError,
     mirror::{Fault, Problem, PushError},
 };

@@ -3,9 +3,9 @@
 use node::{
     build::{ModuleError, Refused},
     eval::BUILD_FILE,
-    internal::ExtraError,
     machine::{
         Error, InstallError, PackageError, ProjectError, PublishError, ReleaseError, SetError,
+        error::extra::ExtraError,
     },
     release::ReleaseFileError,
     sets::LOCK_FILE,

@@ -26,7 +26,7 @@ pub const UNLOCK_HINT: &str = "add the key to ssh-agent with `ssh-add FILE`; for
 
 impl From<std::io::Error> for CliError {
     fn from(error: std::io::Error) -> Self {
-        let fault = node::internal::tools::Fault::inside(&error);
+        let fault = node::tools::Fault::inside(&error);
         fault.map_or_else(|| Self::from_error(Code::Failed, &error), super::pins::fault)
     }
 }

@@ -1,11 +1,9 @@
 //! The details and hints for errors about a project's pins.
 
 use node::{
-    internal::{
-        KnownVersions,
-        tools::{Conflicts, DIRECTORY, FILE, Fault, Tool},
-    },
+    machine::error::extra::KnownVersions,
     shell::quote,
+    tools::{Conflicts, DIRECTORY, FILE, Fault, Tool},
 };
 use protocol::plain::escape_line;
 

@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 
 use node::{
-    attest::internal::envelope::Envelope,
-    internal::exports::{Export as Evidence, Summary},
-    machine::Error,
+    attest::envelope::Envelope,
+    machine::{
+        Error,
+        inspect::exports::{Export as Evidence, Summary},
+    },
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     file, output,
 };
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 use store::GetError;
 use trust::roster::SELF;
 
-use crate::{args::ProjectArgs, evidence_file::export_feeds};
+use crate::{args::ProjectArgs, context::Context, evidence_file::export_feeds};
 
 /// Write feeds to a file, or the evidence about one package for other people and their tools
 ///

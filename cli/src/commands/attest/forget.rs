@@ -3,14 +3,13 @@
 use node::judgement::TrustState;
 use protocol::key::{AttesterKey, KeyError};
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
 use serde_json::json;
 use trust::roster::SELF;
 
-use crate::terminal::Terminal;
+use crate::{context::Context, terminal::Terminal};
 
 /// Remove the statements of a builder that is no longer in your roster
 ///

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use report::{Context, exit::CliError, output};
+use report::{exit::CliError, output};
 
-use crate::evidence_file::import_file;
+use crate::{context::Context, evidence_file::import_file};
 
 /// Import statements and proofs from a file, checking every signature
 #[derive(clap::Args, Debug)]

@@ -3,14 +3,14 @@
 use node::attest;
 use protocol::{key::AttesterKey, statement::Body};
 use report::{
-    Context,
     exit::CliError,
-    internal::standings,
-    output,
+    output, standings,
     statements::{describe, describe_invalidation, to_json},
 };
 use serde_json::json;
 use trust::{date::Day, key_status::KeyStatus, roster::SELF};
+
+use crate::context::Context;
 
 /// Maximum number of successors to follow when checking whether a key belongs to this machine.
 const SUCCESSIONS_MAX: usize = 64;

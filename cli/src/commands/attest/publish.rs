@@ -2,11 +2,12 @@
 
 use node::machine::SignedBuilds;
 use report::{
-    Context,
     exit::CliError,
     output,
     statements::{describe, to_json},
 };
+
+use crate::context::Context;
 
 /// Sign shared builds that have not been signed yet
 ///
@@ -49,7 +50,7 @@ impl Publish {
         }
         context.tell(&output::count(statements.len(), "new statement"));
         if !statements.is_empty() {
-            report::internal::tell_if_not_sent(context);
+            context.tell_if_not_sent();
         }
         Ok(())
     }

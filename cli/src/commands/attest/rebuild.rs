@@ -8,13 +8,14 @@ use node::{
 };
 use protocol::id::ActionId;
 use report::{
-    Context,
     exit::{CliError, Code},
     output, provenance,
     rebuild::{describe_result, rebuild_error, to_json},
 };
 use serde_json::json;
 use trust::{audit::Support, provenance::Source};
+
+use crate::context::Context;
 
 /// Execute an action that others have attested, and sign the result
 ///
@@ -71,7 +72,7 @@ impl Rebuild {
                 Rebuilt::Built { .. } => code,
             };
         }
-        report::internal::tell_if_not_sent(context);
+        context.tell_if_not_sent();
         Ok(code)
     }
 

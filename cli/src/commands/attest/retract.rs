@@ -3,11 +3,12 @@
 use node::{attest, machine::Reach};
 use protocol::statement::Body;
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
     statements::{describe, to_json},
 };
+
+use crate::context::Context;
 
 /// Retract one or more of this machine's statements
 #[derive(clap::Args, Debug)]
@@ -48,7 +49,7 @@ impl Retract {
             return Ok(output::json("statement", &to_json(&signed))?);
         }
         context.tell(&format!("entry {} {}", signed.statement().seq, describe(&signed)));
-        report::internal::tell_if_not_sent(context);
+        context.tell_if_not_sent();
         Ok(())
     }
 }

@@ -8,14 +8,16 @@ use protocol::{
     statement::Signed,
 };
 use report::{
-    Context,
     exit::CliError,
     output::{self, Style},
     statements::{describe, describe_entry, to_json},
 };
 use serde_json::json;
 
-use crate::evidence_file::{self, evidence_error, tell_skipped};
+use crate::{
+    context::Context,
+    evidence_file::{self, evidence_error, tell_skipped},
+};
 
 /// Check the signatures in a file and show its contents, without using the store
 #[derive(clap::Args, Debug)]

@@ -2,15 +2,17 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use node::{internal::namesakes::Search, judgement::TrustState, machine::Reach, substitute};
+use node::{
+    judgement::TrustState,
+    machine::{Reach, inspect::namesakes::Search},
+    substitute,
+};
 use protocol::name::Name;
 use report::{
-    Context,
     comparison::{Pair, download},
     disputes::list_attesters,
     exit::{CliError, Code},
-    file,
-    internal::namesakes,
+    file, namesakes,
     output::{self, Line},
 };
 use serde_json::json;
@@ -22,6 +24,7 @@ use trust::{
 use web::dashboard::page;
 
 use super::target::{Target, TargetArgs, among_builders};
+use crate::context::Context;
 
 /// Maximum size of a source that is downloaded to explain a difference, in bytes.
 const DOWNLOAD_BYTES_MAX: u64 = 1 << 30;

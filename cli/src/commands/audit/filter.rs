@@ -5,14 +5,16 @@ use std::sync::Arc;
 use node::judgement::TrustState;
 use protocol::{glob::Glob, key::AttesterKey, name::Name};
 use report::{
-    Context, compat,
+    compat,
     disputes::{Equivocator, equivocations},
     exit::CliError,
-    internal::findings::{self, Finding},
+    findings::{self, Finding},
 };
 use serde::Serialize;
 use store::Store;
 use trust::{audit::Severity, date::Day};
+
+use crate::context::Context;
 
 /// The options that filter the list of disagreements.
 #[derive(clap::Args, Debug)]

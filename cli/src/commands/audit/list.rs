@@ -1,8 +1,9 @@
 //! `assize audit list`: lists disagreements.
 
-use report::{Context, disputes::equivocation, exit::CliError, output};
+use report::{disputes::equivocation, exit::CliError, output};
 
 use super::filter::Filter;
+use crate::context::Context;
 
 /// List all disagreements, most serious first
 #[derive(clap::Args, Debug)]

@@ -8,7 +8,6 @@ use maud::html;
 use node::judgement::displayed_name;
 use protocol::{evidence::Evidence, statement::Body};
 use report::{
-    Context,
     disputes::equivocation,
     exit::CliError,
     file,
@@ -20,6 +19,7 @@ use trust::date::Day;
 use web::dashboard::page::{self, Plain};
 
 use super::filter::{Filter, Findings};
+use crate::context::Context;
 
 /// Write all disagreements to an HTML file, or to a JSON file with --json
 #[derive(clap::Args, Debug)]

@@ -10,19 +10,18 @@ use std::{
 };
 
 use node::{
-    internal::{listings::Label, reproducing},
-    machine::{BuildOptions, Reach},
+    machine::{BuildOptions, Reach, build::reproducing, votes::listings::Label},
     rebuild::{RebuildError, Rebuilder, Subject},
 };
 use protocol::{id::ActionId, name::Name, trace::Trace};
 use report::{
-    Context,
     disputes::describe_result,
     exit::{CliError, Code},
     file,
-    internal::{packages, standings},
     output::{self, Style},
+    packages,
     rebuild::rebuild_error,
+    standings,
     statements::describe_invalidation,
 };
 use serde_json::json;
@@ -33,6 +32,7 @@ use trust::{
 
 use self::traces::{Comparison, Tracer, read_trace};
 use super::target::{Target, TargetArgs};
+use crate::context::Context;
 
 /// Build an action again on this machine, and show who got the same result
 ///

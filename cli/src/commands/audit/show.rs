@@ -1,12 +1,12 @@
 //! `assize audit show`: shows all statements about an action.
 
 use report::{
-    Context,
     exit::{CliError, Code},
     output::{self, Line},
 };
 
 use super::target::TargetArgs;
+use crate::context::Context;
 
 /// Show all statements about an action
 #[derive(clap::Args, Debug)]

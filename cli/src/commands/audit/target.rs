@@ -3,20 +3,22 @@
 use std::sync::Arc;
 
 use node::{
-    internal::{
-        listings::Label,
-        packages::{JudgedPackage, Step},
-        subjects::{self, Subject},
-    },
     judgement::TrustState,
-    machine::PackageError,
+    machine::{
+        PackageError,
+        inspect::subjects::{self, Subject},
+        votes::{
+            listings::Label,
+            packages::{JudgedPackage, Step},
+        },
+    },
 };
 use protocol::id::ActionId;
-use report::{Context, exit::CliError, internal::findings::Finding};
+use report::{exit::CliError, findings::Finding};
 use store::Store;
 use trust::audit::{Dispute, Severity};
 
-use crate::args::ProjectArgs;
+use crate::{args::ProjectArgs, context::Context};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct TargetArgs {

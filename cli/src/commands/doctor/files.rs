@@ -11,12 +11,12 @@ use node::{
     net::peers::PeersFile,
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     output::count,
 };
 
 use super::{Check, State};
+use crate::context::Context;
 
 /// Checks one file or setting. Returns its finding, or `None` if there is nothing to say.
 type Probe = fn(&Call) -> Result<Option<String>, CliError>;
@@ -37,7 +37,7 @@ const PROBES: [(&str, Probe); 12] = [
 ];
 
 pub(super) fn checks(context: &Context) -> Vec<Check> {
-    let call = node::internal::within_store(&context.call());
+    let call = context.call().within_store();
     // One broken file makes several probes fail.
     let mut reported = Vec::from_iter(
         [call.machine.config().err(), call.machine.store().err()]

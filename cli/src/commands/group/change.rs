@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
-use node::{internal::pushing, machine::MemberError};
-use report::{
-    Context,
-    exit::{CliError, Code},
-};
+use node::machine::{MemberError, group::pushing};
+use report::exit::{CliError, Code};
 
 use super::{draft::Draft, review_draft, tell_how_to_publish};
-use crate::commands::{join, push::Push};
+use crate::{
+    commands::{join, push::Push},
+    context::Context,
+};
 
 /// Change your group in one step, if your signature is enough
 ///

@@ -3,18 +3,21 @@
 use std::{path::PathBuf, time::Duration};
 
 use node::{
-    internal::{self, Additions, pushing},
-    machine::{Changes, Member, Project},
+    machine::{
+        Changes, Member, Project,
+        group::{drafting::Additions, pushing},
+    },
     mirror::Address,
 };
 use protocol::{key::AttesterKey, name::Name, ticket::Ticket};
-use report::{Context, exit::CliError, output, policy::read_policy};
+use report::{exit::CliError, output, policy::read_policy};
 use serde_json::{Value, json};
 use trust::group::Document;
 
 use crate::{
     args::{Ignored, parse_duration},
     commands::{push::Push, trust::key_or_ticket},
+    context::Context,
 };
 
 const DELAY: Duration = Duration::from_hours(3 * 24);
@@ -105,10 +108,10 @@ fn node(text: &str) -> Result<Node, protocol::ticket::TicketError> {
 impl Node {
     fn into_ticket(self, context: &Context) -> Result<Ticket, CliError> {
         let ticket = match self {
-            Self::Own => internal::own_ticket(&context.call())?,
+            Self::Own => context.call().own_ticket()?,
             Self::Other(ticket) => ticket,
         };
-        if !node::net::internal::tickets::has_public_address(&ticket) {
+        if !node::net::tickets::has_public_address(&ticket) {
             context.tell(
                 "note: the node has no public address, so the link may work only in its local network; \
                  set its `network.external`, or add a server with `--node TICKET`",
@@ -153,7 +156,7 @@ impl Draft {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let document = self.document(context)?;
         output::raw(document.to_string().as_bytes())?;
-        if internal::offer_drafted_set(&context.machine, &document)? {
+        if context.machine.offer_drafted_set(&document)? {
             publish_set(context)?;
         }
         context.tell("save the draft, and let the admins run `assize group sign FILE`");
@@ -194,6 +197,6 @@ impl Draft {
             .collect::<Result<_, _>>()?;
         let additions =
             Additions { nodes, is_secret_new: self.private, is_delay_new: delay.is_some() };
-        Ok(internal::draft(&context.call(), &changes, &additions)?)
+        Ok(context.call().draft(&changes, &additions)?)
     }
 }

@@ -3,16 +3,16 @@
 use std::io::{self, IsTerminal as _};
 
 use node::{
-    fetch::internal::logins::{SECRET_BYTES_MAX, VARIABLE},
-    internal::logins,
-    machine::Error,
+    fetch::logins::{SECRET_BYTES_MAX, VARIABLE},
+    machine::{Error, group::logins},
     mirror::Address,
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     file,
 };
+
+use crate::context::Context;
 
 /// Maximum length of the input, which may be UTF-16 with a line end.
 const INPUT_BYTES_MAX: usize = 4 * SECRET_BYTES_MAX;

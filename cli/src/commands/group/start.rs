@@ -8,11 +8,10 @@ use std::{
     time::Duration,
 };
 
-use node::{machine::Member, mirror::internal::Invitation};
+use node::{machine::Member, mirror::invitation::Invitation};
 use platform::shell::{quote, quote_path};
 use protocol::name::Name;
 use report::{
-    Context,
     exit::{CliError, Code},
     output,
 };
@@ -24,6 +23,7 @@ use super::{
 use crate::{
     commands::{join, push::Push},
     confirm,
+    context::Context,
 };
 
 /// The time for which votes count without news. It outlasts a holiday.
@@ -84,12 +84,8 @@ impl Start {
             self.draft.member.push(Member { name: job_name(), key: Some(key), node: None });
         }
         // The mirrors and the other members have nothing yet, which is worth no warning.
-        let mut silent = Context {
-            machine: crate::context::create(Some(machine.home().into()), context.json, true)?
-                .machine,
-            ..context.clone()
-        };
-        silent.machine.offline = true;
+        let quiet = crate::context::create(Some(machine.home().into()), context.json, true)?;
+        let silent = context.with_call(quiet.call().offline());
         // The signature stays in memory unless the user agrees.
         let joined = self.draft.document(context).and_then(|mut document| {
             context.call().sign_group(&mut document)?;
@@ -129,7 +125,7 @@ impl Start {
 
     /// Returns the shell command with which the job installs Assize.
     fn installer(&self) -> Result<String, CliError> {
-        let released = node::fetch::internal::release::PUBLIC.filter(|url| !url.is_empty());
+        let released = node::fetch::release::PUBLIC.filter(|url| !url.is_empty());
         let released =
             released.map(|url| format!("curl -fsSL {} | sh", quote(&format!("{url}/install.sh"))));
         self.install.clone().or(released).ok_or_else(|| {

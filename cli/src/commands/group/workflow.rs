@@ -3,10 +3,10 @@
 use clap::ValueEnum as _;
 use node::machine::MemberError;
 use protocol::name::Name;
-use report::{Context, exit::CliError, output};
+use report::{exit::CliError, output};
 use serde_json::json;
 
-use crate::commands::push::Archives;
+use crate::{commands::push::Archives, context::Context};
 
 /// The step that makes the compilers, unless a mirror has them.
 const COMPILERS: &str = r#"
@@ -83,7 +83,7 @@ impl Workflow {
                     .group_file()
                     .read()?
                     .and_then(|membership| membership.address?.parse().ok());
-                let link = node::internal::link(&call, &group, address)?;
+                let link = call.link(&group, address)?;
                 (link.without_secret().to_string(), name.to_string(), "")
             }
             None => (

@@ -6,21 +6,22 @@ use std::{
 };
 
 use node::{
-    attest::internal::{audience, ties::Ties},
+    attest::{audience, ties::Ties},
     document,
-    internal::rival_versions,
     key::Doubt,
-    machine::is_generated_config,
+    machine::{group::rival_versions, is_generated_config},
     net::peers::PeersFile,
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     file, output,
 };
 
 use super::{existing_key, guard_key, read_key};
-use crate::evidence_file::{export_feeds, import_file};
+use crate::{
+    context::Context,
+    evidence_file::{export_feeds, import_file},
+};
 
 /// File name of the secret key in a backup.
 const SECRET_FILE: &str = "attester.secret";

@@ -9,14 +9,13 @@ use protocol::{
     key::AttesterKey,
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     file,
     output::{self, Style},
 };
 
 use super::existing_key;
-use crate::evidence_file::export_feeds;
+use crate::{context::Context, evidence_file::export_feeds};
 
 pub(super) fn revoke(
     context: &Context,

@@ -12,15 +12,15 @@ use std::{
 
 use node::{
     Machine,
-    internal::{Lookout, Records, node_settings},
     judgement::TrustState,
-    machine::Call,
+    machine::{Call, group::duties::Lookout},
+    records::Records,
 };
 use platform::process;
 use report::{
     disputes,
     exit::{CliError, Code},
-    internal::findings::{self, Finding},
+    findings::{self, Finding},
     output::{self, Line},
 };
 use serde::{Deserialize, Serialize};
@@ -112,7 +112,7 @@ pub(super) fn deliver(machine: &Machine) -> Result<(), CliError> {
     if due.is_empty() {
         return Ok(());
     }
-    let command = node_settings(machine)?.alert;
+    let command = machine.node_settings()?.alert;
     let Some((program, arguments)) = command.split_first() else { return Ok(()) };
     // Unlike a pipe, a file cannot block this process if the command does not read it.
     let mut input = tempfile::tempfile_in(machine.home())?;

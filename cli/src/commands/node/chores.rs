@@ -10,26 +10,29 @@ use std::{
 
 use node::{
     driver::NodeEvent,
-    internal::{
-        Console, Follower, Lookout, Notice, Records, Seeded, Seeder, Worked, Worker, pushing,
-        with_console,
+    machine::{
+        Error, Event, Frontend, Reach,
+        group::{
+            duties::{Follower, Lookout, Seeded, Seeder, Worked, Worker},
+            pushing,
+        },
+        notice::Notice,
     },
-    machine::{Error, Event, Frontend, Reach},
+    records::Records,
 };
 use report::{
-    Context,
     exit::CliError,
-    internal::notices::{self, Weight},
     network::Log,
+    notices::{self, Weight},
     output,
 };
 use serde_json::json;
 use store::Store;
 use tokio::{sync::watch, task::JoinSet, time::timeout};
-use trust::internal::turns::Duty;
+use trust::turns::Duty;
 
 use super::alerts;
-use crate::{commands::push::Push, passphrase};
+use crate::{commands::push::Push, context::Context, passphrase};
 
 /// Interval at which an idle chore looks for work.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
@@ -88,10 +91,7 @@ pub(super) fn spawn(context: &Context, store: &Arc<Store>, log: &Arc<Mutex<Log>>
         warned: Mutex::default(),
         is_stopping: watch::Sender::new(false),
     });
-    let context = Context {
-        machine: with_console(context.machine.clone(), background.clone()),
-        ..context.clone()
-    };
+    let context = context.with_call(context.call().with_frontend(background.clone()));
     let mut chores = Chores {
         shared: Arc::new(Shared { context, store: store.clone(), background }),
         tasks: JoinSet::new(),
@@ -280,7 +280,7 @@ impl Background {
     }
 }
 
-impl Console for Background {
+impl Frontend for Background {
     fn notice(&self, notice: Notice<'_>) {
         for message in notices::describe(&notice) {
             if let Notice::SetUpdate(_) = notice {
@@ -290,9 +290,7 @@ impl Console for Background {
             }
         }
     }
-}
 
-impl Frontend for Background {
     fn notify(&self, event: Event<'_>) {
         match event {
             Event::GroupChanged { old, new } => report::group::changes(old, new)

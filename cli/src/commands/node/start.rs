@@ -14,12 +14,12 @@ use node::{
 };
 use platform::process;
 use report::{
-    Context,
     exit::{CliError, Code, UNLOCK_HINT},
     output,
 };
 
 use super::Run;
+use crate::context::Context;
 
 /// Startup timeout for a node, which may have to rebuild its index.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
@@ -41,7 +41,7 @@ impl Run {
         }
         let log = self.log.clone().unwrap_or_else(|| context.machine.home().join("node.log"));
         context.machine.create_home()?;
-        let mut duties = node::internal::Duties::read(&call)?;
+        let mut duties = node::machine::group::duties::Duties::read(&call)?;
         // A background process cannot prompt for a passphrase.
         if self.watch
             && !crate::passphrase::has_passphrase_file()
@@ -88,7 +88,7 @@ impl Run {
             .try_for_each(|address| output::say(&output::plain(&address.to_string())))?;
         if let Some(duties) = &mut duties {
             duties.mirror = self.push.or(duties.mirror.take());
-            report::internal::duties(duties).iter().for_each(|line| context.tell(line));
+            report::duties::describe(duties).iter().for_each(|line| context.tell(line));
             context.tell(&format!("uploads    {}", report::network::shared(&context.machine)?));
         } else if is_first {
             context.tell(&format!(

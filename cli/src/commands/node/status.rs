@@ -3,12 +3,13 @@
 use std::process::ExitCode;
 
 use node::{
-    Machine, control::NodeClient, driver::NodeStatus, internal::Duties, net::internal::tickets,
+    Machine, control::NodeClient, driver::NodeStatus, machine::group::duties::Duties, net::tickets,
 };
-use report::{Context, exit::CliError, network, output};
+use report::{exit::CliError, network, output};
 use serde_json::json;
 
 use super::{alerts, chores};
+use crate::context::Context;
 
 /// Maximum number of disagreements in the text.
 const ALERTS_SHOWN_MAX: usize = 10;
@@ -38,7 +39,7 @@ pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
     let mut lines = describe(machine, &status)?;
     // The node reports invalid settings among its troubles.
     let duties = Duties::read(&call).unwrap_or_default();
-    lines.extend(duties.iter().flat_map(report::internal::duties));
+    lines.extend(duties.iter().flat_map(report::duties::describe));
     lines.extend(troubles.iter().map(|text| format!("warning    {text}")));
     lines.extend(alerts.iter().take(ALERTS_SHOWN_MAX).map(|text| format!("alert      {text}")));
     lines.iter().try_for_each(|line| output::say(&output::plain(line)))?;

@@ -7,8 +7,8 @@ use std::{
 };
 
 use node::{
+    bom::bill::{Bill, Component},
     eval::{Evaluation, Root},
-    internal::bom::internal::bill::{Bill, Component},
     machine::{choose_output, label},
     program,
 };

@@ -4,12 +4,13 @@ use std::{collections::BTreeSet, fs::File, io, path::Path};
 
 use protocol::id::{ActionId, NarHash};
 use report::{
-    Context,
     exit::{CliError, Code},
     file,
     output::{self, bytes, count},
 };
 use store::{AddArchiveError, ImportError, Store};
+
+use crate::context::Context;
 
 /// Maximum size of an import, in bytes.
 const IMPORT_BYTES_MAX: u64 = 1 << 40;

@@ -9,19 +9,24 @@ use difference::Difference;
 use node::{
     eval::BUILD_FILE,
     fetch::FetchError,
-    internal::verifying::{self, Built, Check, Checked, Counterpart, Entry, Form, Source, Subject},
-    machine::{Call, Error, ProjectError},
+    machine::{
+        Call, Error, ProjectError,
+        release::verifying::{
+            self, Built, Check, Checked, Counterpart, Entry, Form, Source, Subject,
+        },
+    },
 };
 use protocol::plain::escape_line;
 use report::{
-    Context,
+    bases,
     exit::{CliError, Code},
-    internal::bases,
     output::{self, Style},
     releases,
 };
 use serde_json::json;
 use store::Assembly;
+
+use crate::context::Context;
 
 #[derive(clap::Args, Debug, Default, PartialEq)]
 pub(super) struct FileArgs {
@@ -160,7 +165,7 @@ fn compare(
 
 /// Splits two components into their sections, so that the modules inside are compared as such.
 fn files_or_sections(files: [&[u8]; 2]) -> [Assembly<'_>; 2] {
-    match files.map(difference::internal::component::sections) {
+    match files.map(difference::component::sections) {
         [Some(left), Some(right)] if left != right => [left, right].map(|sections| {
             Assembly::Directory(
                 sections

@@ -4,7 +4,6 @@ use std::{collections::BTreeMap, process::ExitCode};
 
 use node::substitute;
 use report::{
-    Context,
     exit::CliError,
     output::{self, Style},
     verdict::exit_code,
@@ -14,6 +13,8 @@ use trust::{
     resolve::{NodeState, OutputSource, Resolution},
     verdict::Verdict,
 };
+
+use crate::context::Context;
 
 /// Maximum number of dependencies that are listed without `--all`.
 const LISTED_MAX: usize = 8;

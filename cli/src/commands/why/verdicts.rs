@@ -4,26 +4,26 @@ use std::{collections::BTreeMap, process::ExitCode, sync::Arc};
 
 use node::{
     control::NodeClient,
-    internal::{
-        listings::Label,
-        namesake::{Maker, Namesake},
-        namesakes::Search,
-        needs_own_vote,
-        packages::{JudgedPackage, Status, Step},
-    },
     judgement::package_name,
-    machine::{Call, list_sources, ran_without_outputs},
+    machine::{
+        Call,
+        inspect::namesakes::Search,
+        list_sources, ran_without_outputs,
+        votes::{
+            judging::needs_own_vote,
+            listings::Label,
+            packages::{JudgedPackage, Status, Step},
+        },
+    },
+    namesake::{Maker, Namesake},
 };
 use protocol::id::ActionId;
 use report::{
-    Context,
     exit::{CliError, Code},
-    internal::{
-        findings, namesakes, packages,
-        standings::{self, BuilderStanding},
-    },
+    findings, namesakes,
     output::{self, Line},
-    provenance,
+    packages, provenance,
+    standings::{self, BuilderStanding},
     verdict::{exit_code, explain, mark, next_step},
 };
 use serde_json::{Value, json};
@@ -31,6 +31,7 @@ use store::Store;
 use trust::verdict::{Outcome, Verdict};
 
 use super::steps::{by_cluster, print_all};
+use crate::context::Context;
 
 /// Maximum size of a source that is downloaded to explain a difference, in bytes.
 const DOWNLOAD_BYTES_MAX: u64 = 32 << 20;
@@ -147,7 +148,7 @@ impl Explainer<'_> {
         if !matches!(status, Status::Pending | Status::Untrusted | Status::BuiltHere) {
             return Ok(None);
         }
-        let node = self.node().filter(|_| !call.machine.offline);
+        let node = self.node().filter(|_| !call.is_offline());
         let trust = &call.judgement(store, None)?;
         let search =
             Search { call, store, trust, node: node.as_ref(), download_max: DOWNLOAD_BYTES_MAX };

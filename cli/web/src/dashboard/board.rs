@@ -3,23 +3,22 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use node::{
-    Machine, attest,
-    internal::{
-        listings,
-        summaries::{self, Row},
-        within_store,
-    },
+    attest,
     judgement::TrustState,
-    machine::Call,
+    machine::{
+        Call,
+        votes::{
+            listings,
+            summaries::{self, Row},
+        },
+    },
 };
 use protocol::id::ActionId;
 use report::{
     disputes::{Equivocator, equivocations},
     exit::CliError,
-    internal::{
-        findings::{self, Finding},
-        standings::{self, Standings},
-    },
+    findings::{self, Finding},
+    standings::{self, Standings},
 };
 use store::Store;
 use trust::group::Document;
@@ -49,11 +48,11 @@ pub(super) struct Board {
 
 impl Board {
     pub(super) fn take(
-        machine: &Machine,
+        call: &Call,
         store: &Arc<Store>,
         show_first: Option<&dyn Fn(Self) -> bool>,
     ) -> Result<Self, CliError> {
-        let call = within_store(&machine.unattended().default_call());
+        let call = call.unattended().within_store();
         let mut board = Self::without_names(&call, store)?;
         // The first search for the names can take long.
         if let Some(show) = show_first.filter(|_| !board.disputes.is_empty()) {
@@ -108,12 +107,12 @@ pub(super) struct Catalogue {
 
 impl Catalogue {
     pub(super) fn take(
-        machine: &Machine,
+        call: &Call,
         store: &Arc<Store>,
         show: &dyn Fn(Self) -> bool,
     ) -> Result<Self, CliError> {
-        let call = machine.unattended().default_call();
-        let Some(group) = machine.group()? else {
+        let call = call.unattended();
+        let Some(group) = call.machine.group()? else {
             return Ok(Self { steps: Some(BTreeSet::new()), ..Self::default() });
         };
         // The overview shows the faults of mirrors, and the store's votes still count.

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use node::{Machine, attest, control, running};
+use node::{Machine, attest, control, machine::Call, running};
 use platform::files::free_space;
 use report::{exit::CliError, output, statements::describe_invalidation};
 use store::Store;
@@ -42,7 +42,7 @@ fn gauge(name: &'static str, help: &'static str, value: Option<u64>) -> Gauge {
 }
 
 pub struct Monitor {
-    machine: Machine,
+    call: Call,
     pub(super) store: Arc<Store>,
     pub(super) board: Surveyor<Board>,
     pub(super) catalogue: Surveyor<Catalogue>,
@@ -52,38 +52,37 @@ pub struct Monitor {
 
 impl Monitor {
     pub fn start(machine: Machine, store: Arc<Store>) -> Arc<Self> {
-        let shared = || (machine.clone(), store.clone());
+        Self::with_call(machine.default_call(), store)
+    }
+
+    /// Like [`Monitor::start`], on the terms of a call.
+    #[doc(hidden)]
+    pub fn with_call(call: Call, store: Arc<Store>) -> Arc<Self> {
+        let shared = || (call.clone(), store.clone());
         let board = {
-            let (machine, store) = shared();
+            let (call, store) = shared();
             let is_first = AtomicBool::new(true);
             Surveyor::start(VERDICTS_PAUSE_MAX, move |show| {
-                Board::take(
-                    &machine,
-                    &store,
-                    is_first.swap(false, Ordering::Relaxed).then_some(show),
-                )
+                Board::take(&call, &store, is_first.swap(false, Ordering::Relaxed).then_some(show))
             })
         };
         let catalogue = {
-            let (machine, store) = shared();
-            Surveyor::start(VERDICTS_PAUSE_MAX, move |show| Catalogue::take(&machine, &store, show))
+            let (call, store) = shared();
+            Surveyor::start(VERDICTS_PAUSE_MAX, move |show| Catalogue::take(&call, &store, show))
         };
         let survey = {
-            let (machine, store) = shared();
-            Surveyor::start(Duration::MAX, move |_| Survey::take(&machine, &store))
+            let (call, store) = shared();
+            Surveyor::start(Duration::MAX, move |_| Survey::take(&call, &store))
         };
-        Arc::new(Self { machine, store, board, catalogue, survey, live: Live::default() })
+        Arc::new(Self { call, store, board, catalogue, survey, live: Live::default() })
     }
 
     /// Returns the reason why this machine's new statements do not count, if there is one.
     fn own_invalidation(&self) -> Result<Option<Invalidation>, CliError> {
-        if !self.machine.keys().path().exists() {
+        if !self.call.machine.keys().path().exists() {
             return Ok(None);
         }
-        Ok(attest::invalidation_of_next(
-            &self.store,
-            &self.machine.default_call().find_attester(SELF)?,
-        )?)
+        Ok(attest::invalidation_of_next(&self.store, &self.call.find_attester(SELF)?)?)
     }
 
     fn gauges(&self) -> [Gauge; 4] {
@@ -141,7 +140,7 @@ impl control::Monitor for Monitor {
         };
         let free = free_space(self.store.home()).filter(|free| *free < DISK_FULL_BYTES);
         let disk = free.map(|free| format!("the disk is full: {} free", output::bytes(free)));
-        let doubt = self.machine.keys().doubt().ok().flatten().map(|doubt| doubt.to_string());
+        let doubt = self.call.machine.keys().doubt().ok().flatten().map(|doubt| doubt.to_string());
         key.or(doubt).into_iter().chain(disk).collect()
     }
 

@@ -8,7 +8,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, Render, html};
 use protocol::{id::ActionId, name::Name};
 use report::{
     exit::CliError,
-    internal::findings::Finding,
+    findings::Finding,
     output::{self, Line, Style},
 };
 

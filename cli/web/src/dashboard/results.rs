@@ -3,11 +3,9 @@
 use maud::{Markup, html};
 use report::{
     disputes::describe_result,
-    internal::{
-        packages::builders,
-        standings::{BuilderStanding, Standings},
-    },
     output,
+    packages::builders,
+    standings::{BuilderStanding, Standings},
     statements::describe_invalidation,
     verdict::mark,
 };

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use node::Machine;
+use node::machine::Call;
 use report::exit::{CliError, Code};
 use tokio::{sync::Mutex, task, time};
 
@@ -22,7 +22,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) struct Session {
-    machine: Machine,
+    call: Call,
     state: Mutex<State>,
 }
 
@@ -32,8 +32,8 @@ struct State {
 }
 
 impl Session {
-    pub(super) fn new(machine: Machine, monitor: Option<Arc<Monitor>>) -> Self {
-        Self { machine, state: Mutex::new(State { monitor, used: Instant::now() }) }
+    pub(super) fn new(call: Call, monitor: Option<Arc<Monitor>>) -> Self {
+        Self { call, state: Mutex::new(State { monitor, used: Instant::now() }) }
     }
 
     pub(super) async fn monitor(&self) -> Result<Arc<Monitor>, CliError> {
@@ -42,10 +42,11 @@ impl Session {
         if let Some(monitor) = &state.monitor {
             return Ok(monitor.clone());
         }
-        let machine = self.machine.clone();
-        let opened = task::spawn_blocking(move || machine.store().map_err(CliError::from)).await;
+        let call = self.call.clone();
+        let opened =
+            task::spawn_blocking(move || call.machine.store().map_err(CliError::from)).await;
         let store = opened.map_err(|error| CliError::from_error(Code::Failed, &error))??;
-        Ok(state.monitor.insert(Monitor::start(self.machine.clone(), store)).clone())
+        Ok(state.monitor.insert(Monitor::with_call(self.call.clone(), store)).clone())
     }
 
     /// Closes the store whenever the pages are idle. Returns when they are no longer wanted.

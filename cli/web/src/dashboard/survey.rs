@@ -7,8 +7,9 @@ use std::{
 };
 
 use node::{
-    Machine, attest,
+    attest,
     judgement::{displayed_name, package_name},
+    machine::Call,
 };
 use protocol::{id::ActionId, name::Name};
 use report::{disputes::equivocations, exit::CliError};
@@ -93,10 +94,10 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) fn take(machine: &Machine, store: &Arc<Store>) -> Result<Self, CliError> {
+    pub(super) fn take(call: &Call, store: &Arc<Store>) -> Result<Self, CliError> {
         let begun = Instant::now();
         let time = attest::now();
-        let judgement = machine.default_call().judgement(store, None)?;
+        let judgement = call.judgement(store, None)?;
         let mut actions = store.attested_actions()?;
         for built in store.realisations()? {
             actions.push(built?.action);

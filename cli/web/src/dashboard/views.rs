@@ -11,7 +11,7 @@ pub(super) mod policy;
 use std::sync::Arc;
 
 use maud::Markup;
-use node::internal::summaries::Row;
+use node::machine::votes::summaries::Row;
 use report::{exit::CliError, verdict::mark};
 use store::Store;
 use trust::verdict::Outcome;

@@ -19,7 +19,7 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::get,
 };
-use node::attest::internal::audience::Audience;
+use node::attest::audience::Audience;
 use platform::paths::Real as _;
 use protocol::{
     evidence::{self, Evidence},

@@ -10,7 +10,7 @@ use std::{
 
 use flate2::{Compression, write::GzEncoder};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use node::internal::Staging;
+use node::staging::Staging;
 use platform::files;
 use protocol::{action::Action, id::NarHash};
 use report::{

@@ -6,7 +6,7 @@ use std::{
     thread,
 };
 
-use fetch::{Config, internal::service::Service};
+use fetch::{Config, service::Service};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

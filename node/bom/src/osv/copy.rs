@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use fetch::{Config, internal::service::Service};
+use fetch::{Config, service::Service};
 use trust::date::Day;
 
 use super::{

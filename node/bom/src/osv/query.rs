@@ -77,7 +77,7 @@ impl fmt::Display for Obstacle {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Version {
     First,
-    Debian(fetch::internal::debian_version::Key),
+    Debian(fetch::debian_version::Key),
     Python(pep440_rs::Version),
     Semantic(semver::Version),
 }
@@ -232,7 +232,7 @@ impl Query {
         Some(match self.family() {
             "GIT" => return None,
             _ if text == "0" => Version::First,
-            "Debian" => Version::Debian(fetch::internal::debian_version::key(text)),
+            "Debian" => Version::Debian(fetch::debian_version::key(text)),
             "PyPI" => Version::Python(text.parse().ok()?),
             _ => {
                 let bare = text.trim_start_matches('v').split('+').next()?;

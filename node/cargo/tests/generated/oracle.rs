@@ -7,7 +7,7 @@ use std::{
     process::Command,
 };
 
-use cargo_plan::{Locked, Outline, Plan, internal::project};
+use cargo_plan::{Locked, Outline, Plan, project};
 use protocol::{glob::Glob, nar::Index};
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use attest::internal::envelope::{BUNDLE_BYTES_MAX, Envelope};
+use attest::envelope::{BUNDLE_BYTES_MAX, Envelope};
 use protocol::{intoto::OutputFile, statement::Signed};
 
 use super::{Mirrors, Outcome, Pace, Problem};

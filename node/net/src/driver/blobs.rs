@@ -12,9 +12,9 @@ use futures::AsyncReadExt as _;
 use libp2p::{PeerId, Stream};
 use protocol::{
     id::NarHash,
-    internal::swarm::PIECES_MAX,
     limits::PIECE_MESSAGE_BYTES_MAX,
     message::{self, PieceRequest, PieceResponse},
+    swarm::PIECES_MAX,
 };
 use replication::{DownloadError, PieceResult};
 use serde::{Deserialize, Serialize};
@@ -132,7 +132,7 @@ impl PartialFile {
         let proof =
             self.proofs.lock().unwrap_or_else(PoisonError::into_inner).get(&request.piece).cloned();
         let proof = proof.filter(|_| request.size == self.partial.size())?;
-        blob::assemble(request, store::internal::partial_file(&self.partial), &proof)
+        blob::assemble(request, self.partial.file(), &proof)
     }
 
     /// Moves the complete archive into the store, and marks it as shared because it came from a

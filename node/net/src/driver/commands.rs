@@ -1,6 +1,6 @@
 //! Answers the commands and queries of this machine's processes.
 
-use protocol::internal::secret::Secret;
+use protocol::secret::Secret;
 use replication::Input;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;

@@ -14,7 +14,7 @@ use libp2p::{
     swarm::{ConnectionId, FromSwarm, NetworkBehaviour as _, behaviour::ConnectionEstablished},
 };
 use protocol::limits::TICKET_ADDRESSES_MAX;
-use replication::{Input, internal::peering::Direction};
+use replication::{Input, peering::Direction};
 use tokio::sync::Semaphore;
 
 use super::{Driver, NodeEvent, dials::Sighting, greetings::Conversation, own_feed::Report};

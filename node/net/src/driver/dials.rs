@@ -6,13 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::internal::ties::Ties;
+use attest::ties::Ties;
 use libp2p::{
     Multiaddr, PeerId,
     swarm::{DialError, dial_opts::DialOpts},
 };
 use protocol::{id::GroupId, limits::TICKET_ADDRESSES_MAX};
-use replication::internal::peering::{Origin, Peering};
+use replication::peering::{Origin, Peering};
 
 use super::Driver;
 use crate::{

@@ -7,9 +7,8 @@ use protocol::{
     message::{PieceRequest, Response},
 };
 use replication::{
-    Effect, Input, Misbehaviour, NodeId, Relay, Serve,
-    internal::{Signal, Swarming as _},
-    limits::FOLLOWED_BYTES_PER_DAY,
+    Effect, Input, Misbehaviour, NodeId, Relay, Serve, limits::FOLLOWED_BYTES_PER_DAY,
+    signals::Signal,
 };
 use tokio::task::spawn_blocking;
 

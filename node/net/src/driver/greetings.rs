@@ -8,15 +8,14 @@ use std::{
 
 use libp2p::PeerId;
 use protocol::{
-    internal::{
-        secret::{Pass, Secret},
-        swarm::{Greeting, HeadsDigest, Message},
-    },
+    secret::{Pass, Secret},
+    swarm::{Greeting, HeadsDigest, Message},
     ticket::Ticket,
 };
 use replication::{
-    internal::{Signal, Swarming as _, peering::unmentioned},
     limits::{HEADS_INTERVAL, REQUEST_TIMEOUT},
+    peering::unmentioned,
+    signals::Signal,
 };
 
 use super::{Driver, Event, dials::Sighting, group};

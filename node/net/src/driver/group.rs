@@ -3,15 +3,13 @@
 
 use std::{cmp::Reverse, path::Path, time::Duration};
 
-use attest::{group::GroupFile, internal::audience::Audience};
+use attest::{audience::Audience, group::GroupFile};
 use futures::future::join_all;
 use libp2p::PeerId;
 use protocol::{
     id::GroupId,
-    internal::{
-        secret::{Pass, Secret},
-        swarm::Message,
-    },
+    secret::{Pass, Secret},
+    swarm::Message,
 };
 use trust::{group::Chain, limits::GROUP_LIST_MAX};
 

@@ -12,10 +12,7 @@ use protocol::{
     key::AttesterKey,
     message::{Request, Response},
 };
-use replication::{
-    Input,
-    internal::{Swarming as _, peering::Origin},
-};
+use replication::{Input, peering::Origin};
 use store::Store;
 
 use super::Driver;

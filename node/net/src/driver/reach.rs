@@ -19,7 +19,7 @@ use libp2p::{
         dial_opts::{DialOpts, PeerCondition},
     },
 };
-use replication::internal::peering::Origin;
+use replication::peering::Origin;
 
 use super::{Driver, NodeEvent, Reachable, connections::Connection};
 use crate::{

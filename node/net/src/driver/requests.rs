@@ -5,15 +5,11 @@ use std::{io, time::Duration};
 use futures::AsyncWriteExt as _;
 use libp2p::{PeerId, Stream, StreamProtocol};
 use protocol::{
-    internal::swarm::{self, Message},
     limits,
     message::{Request, Response},
+    swarm::{self, Message},
 };
-use replication::{
-    Input, NodeId,
-    internal::{Signal, Swarming as _},
-    limits::REQUEST_TIMEOUT,
-};
+use replication::{Input, NodeId, limits::REQUEST_TIMEOUT, signals::Signal};
 use tokio::{
     sync::{mpsc, oneshot},
     time::timeout,

@@ -6,7 +6,7 @@ use std::{
     collections::{HashMap, HashSet, VecDeque},
 };
 
-use attest::internal::audience::Audience;
+use attest::audience::Audience;
 use libp2p::{
     PeerId, identify,
     kad::{self, store::RecordStore as _},
@@ -89,7 +89,7 @@ impl Driver {
     /// Schedules the announcement of the shared archives in the store. Packages and their sources
     /// are larger than most steps, so the largest come first.
     pub(super) fn provide_stored(&mut self) -> Result<(), LookupError> {
-        let mut archives = store::internal::archives(&self.store)?;
+        let mut archives = self.store.archives()?;
         archives.sort_by_key(|archive| Reverse(archive.size));
         let shared =
             archives.iter().map(|archive| archive.hash).filter(|nar| self.store.is_shared_nar(nar));

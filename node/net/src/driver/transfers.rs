@@ -4,11 +4,8 @@ use std::time::Instant;
 
 use futures::future::join_all;
 use libp2p::{PeerId, Stream, multiaddr::Protocol};
-use protocol::{id::NarHash, internal::swarm::Message, message::PieceRequest};
-use replication::{
-    DownloadError, Input, NodeId,
-    internal::{Signal, Swarming as _},
-};
+use protocol::{id::NarHash, message::PieceRequest, swarm::Message};
+use replication::{DownloadError, Input, NodeId, signals::Signal};
 use store::AddArchiveError;
 use tokio::{
     sync::{oneshot, watch},

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use access::internal::absent_command;
+use access::Meaning;
 use exec::{Limits, Modules};
 use local::cache::Cache;
 use platform::{
@@ -88,7 +88,14 @@ impl Commands {
             cache: cache.clone(),
             generation: generation.into(),
             memory: program.memory,
-            absent: program.access.iter().filter_map(absent_command).map(Into::into).collect(),
+            absent: program
+                .access
+                .iter()
+                .filter_map(|permission| match permission.meaning() {
+                    Meaning::Without(command) => Some(command.into()),
+                    _ => None,
+                })
+                .collect(),
             lineage: Mutex::new(vec![program]),
             report,
         }
@@ -326,7 +333,7 @@ impl Commands {
         }
         view.leave();
         let code = (self.report)(command, ended.map(|code| view.exit_code(code)));
-        platform::internal::children::exit(code)
+        platform::children::exit(code)
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use access::{Permission, expand};
+use access::{Meaning, Permission, expand};
 use exec::{Limits, ModuleError, Modules, Tier};
 use local::cache::Cache;
 use platform::paths::{NOWHERE, Real as _, from_program, is_local, respell_argument, to_program};
@@ -177,21 +177,21 @@ impl Profile {
         }
         let mut grants = Grants { memory: program.memory, ..Grants::default() };
         for permission in &program.access {
-            match permission {
-                _ if let Some(pattern) = permission.settings() => view.add_settings(pattern),
-                _ if access::internal::absent_command(permission).is_some() => {}
-                Permission::Read(path) => grant(&mut view, path, false, user_home.as_deref()),
-                Permission::Write(path) => grant(&mut view, path, true, user_home.as_deref()),
+            match permission.meaning() {
+                Meaning::Read(path) => grant(&mut view, path, false, user_home.as_deref()),
+                Meaning::Write(path) => grant(&mut view, path, true, user_home.as_deref()),
+                Meaning::Settings(pattern) => view.add_settings(pattern),
+                Meaning::Without(_) | Meaning::Everything => {}
                 // The caller's own `PWD` may be missing, or out of date.
-                Permission::Env(name) if permission.is_current_directory() => {
-                    chosen.insert(name.clone(), to_program(&current).to_string_lossy().into());
+                Meaning::CurrentDirectory => {
+                    chosen.insert("PWD".into(), to_program(&current).to_string_lossy().into());
                     view.expect_absolute_paths();
                 }
-                Permission::Env(name) => {
-                    chosen.extend(all.get(name).map(|value| (name.clone(), value.clone())))
+                Meaning::Variable(name) => {
+                    chosen.extend(all.get(name).map(|value| (name.into(), value.clone())))
                 }
-                Permission::Listen(address) => grants.network.push(Rule::Tcp(*address)),
-                Permission::Connect(to) => grants.network.push(Rule::Connect(to.clone())),
+                Meaning::Listen(address) => grants.network.push(Rule::Tcp(address)),
+                Meaning::Connect(to) => grants.network.push(Rule::Connect(to.clone())),
             }
         }
         if chosen.contains_key("HOME") {

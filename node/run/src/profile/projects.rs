@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use local::internal::records::Records;
+use local::records::Records;
 use platform::files;
 
 use super::{Generation, Profile, ProfileError, Programs, TEMPORARY, failed, sync};

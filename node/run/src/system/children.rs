@@ -6,8 +6,7 @@
 use std::{collections::BTreeSet, ffi::OsString, path::Path, sync::Arc};
 
 use platform::{
-    internal::children,
-    paths,
+    children, paths,
     posix::io::{Errno, Result},
 };
 

@@ -83,7 +83,7 @@ pub(super) fn inherit_acl(new: &Path, replaced: &Path) {
     if mode(new) == mode(replaced)
         && let [Ok(from), Ok(to)] = [replaced, new].map(|path| open(path, false))
     {
-        platform::internal::acl::copy(&from, &to);
+        platform::acl::copy(&from, &to);
     }
 }
 

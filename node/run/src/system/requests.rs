@@ -3,7 +3,7 @@
 use std::{path::Path, thread::available_parallelism};
 
 use platform::{
-    internal::children,
+    children,
     posix::{
         fs::{self, Access, FileType, Mode},
         io::{Errno, Result},

@@ -1,6 +1,6 @@
 //! The requests for a terminal.
 
-use platform::{internal::termios, posix::io::Result};
+use platform::{posix::io::Result, termios};
 
 use super::{Call, requests::Words};
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use platform::{
-    internal::children,
+    children,
     posix::io::{OwnedFd, Result, preadv, writev},
 };
 

@@ -300,7 +300,7 @@ impl Call {
         realised.failed.iter_mut().for_each(|failed| mention_omitted(failed, evaluation));
         if options.keep_going {
             for failed in realised.failed.iter().skip(1) {
-                self.machine.console.also_failed(failed);
+                self.machine.frontend.also_failed(failed);
             }
         }
         self.machine.check_cluster(store, &realised.executed)?;

@@ -3,7 +3,7 @@
 //! A recipe runs outside the sandbox. It therefore comes only from the sets in this executable,
 //! never from a set that a project has pinned.
 
-use std::{fs, path::PathBuf, sync::Arc};
+use std::{fs, sync::Arc};
 
 use eval::Evaluation;
 use protocol::id::NarHash;
@@ -11,7 +11,10 @@ use store::Store;
 
 use super::prepared_tools;
 use crate::{
-    machine::{Call, Machine, Result, notice::Notice},
+    machine::{
+        Call, Machine, Result,
+        notice::{Notice, Recipe},
+    },
     realise::Realised,
     schedule::peer_archive,
 };
@@ -26,18 +29,6 @@ const RECIPES: [(&str, &str); 3] = [
     (prepared_tools::DIRECTORY, "needs the Rust compiler, and takes about 20 minutes on two cores"),
     ("go", "needs x86-64 Linux, and takes about three minutes on two cores"),
 ];
-
-/// A script that makes a compiler on this machine.
-pub struct Recipe {
-    pub name: &'static str,
-    /// The argument by which `assize bootstrap` finds the recipe.
-    pub argument: String,
-    pub needs: &'static str,
-    pub script: PathBuf,
-    /// The directory for its files. An interrupted run continues there.
-    pub work: PathBuf,
-    pub paths: crate::machine::Paths,
-}
 
 /// Returns the recipe with this name, or the one that makes the archive with this hash.
 pub fn find(machine: &Machine, wanted: &str) -> Result<Option<Recipe>> {
@@ -83,7 +74,7 @@ impl Call {
         {
             self.machine
                 .tell(Notice::MissingCompiler { argument: &recipe.argument, needs: recipe.needs });
-            self.machine.console.offer(&recipe);
+            self.machine.frontend.offer_recipe(&recipe);
         }
         Ok(store.contains(&nar))
     }

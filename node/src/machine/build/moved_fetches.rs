@@ -61,7 +61,7 @@ impl Call {
         for (id, derivation) in evaluation.derivations.iter() {
             if let Kind::Fetch(fetch) = derivation.kind()
                 && peer_archive(derivation).is_none()
-                && bom::internal::graph::foreign_registry(&evaluation.derivations, id).is_none()
+                && bom::graph::foreign_registry(&evaluation.derivations, id).is_none()
             {
                 checked = checked.min(self.check_address(store, id, fetch, stage)?);
             }
@@ -140,7 +140,7 @@ impl Call {
         std::fs::create_dir_all(&parent)?;
         let work = tempfile::Builder::new().prefix("client-").tempdir_in(parent)?;
         let confirmed = self.block_on_thread(move || {
-            fetch::internal::origin::confirm(&fetch, &config, work.path(), &AtomicBool::new(false))
+            fetch::origin::confirm(&fetch, &config, work.path(), &AtomicBool::new(false))
         })?;
         Ok(match confirmed {
             Ok(()) => Answer::SameFile,

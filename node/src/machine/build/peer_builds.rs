@@ -45,12 +45,13 @@ impl Call {
         node: NodeClient,
         log: impl Fn(NodeEvent) + Send + Sync + 'static,
     ) -> Result<Option<Handler>> {
-        let (config, remote) = self.machine.whole_config()?;
-        if remote.build_for.is_empty() {
+        let whole = self.machine.whole_config()?;
+        let config = whole.config();
+        if whole.build_for().is_empty() {
             return Ok(None);
         }
         let builder = Arc::new(PeerBuilder {
-            allowed: remote.build_for,
+            allowed: whole.build_for(),
             rebuilder: self.rebuilder(store, Some(node.clone()), config.watch.limits)?,
             slots: Semaphore::new(config.watch.jobs.min(Semaphore::MAX_PERMITS)),
             node,

@@ -83,7 +83,7 @@ fn cost(tools: &[PreparedTool]) -> Notice<'_> {
 /// Tells what the tools of an evaluation would cost, unless the executable has a release.
 pub fn announce(call: &Call, store: &Store, evaluation: &Evaluation) -> Result<()> {
     let tools = missing(call, store, evaluation)?;
-    if !tools.is_empty() && fetch::internal::release::address().is_none() {
+    if !tools.is_empty() && fetch::release::address().is_none() {
         call.machine.tell(cost(&tools));
     }
     Ok(())

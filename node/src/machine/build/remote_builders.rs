@@ -44,9 +44,11 @@ impl Call {
 
     /// A shared build needs votes, which a cluster cannot give. Builders must not see a private one.
     pub(super) fn helpers(&self, store: &Arc<Store>, is_shared: bool) -> Result<Arc<Helpers>> {
-        let (config, remote) = self.machine.whole_config()?;
+        let whole = self.machine.whole_config()?;
+        let config = whole.config();
+        let nodes = whole.builders();
         let is_offline = self.request.offline || config.fetch.offline;
-        if let Some(settings) = remote.executor.filter(|_| !is_shared) {
+        if let Some(settings) = whole.executor.filter(|_| !is_shared) {
             let cluster = Cluster::new(store.clone(), settings, &self.machine.paths.executable)
                 .map_err(|why| self.machine.invalid_setting("executor", why))?;
             let own = OwnCluster {
@@ -56,14 +58,12 @@ impl Call {
             };
             return Ok(Helpers::Cluster(own.into()).into());
         }
-        if !is_shared || is_offline || self.request.author.is_some() || remote.builders.is_empty() {
+        if !is_shared || is_offline || self.request.author.is_some() || nodes.is_empty() {
             return Ok(Arc::default());
         }
         let trust = self.judgement(store, None)?;
-        if let Some(name) = remote
-            .builders
-            .keys()
-            .find(|name| trust.roster().iter().all(|(known, _)| known != *name))
+        if let Some(name) =
+            nodes.keys().find(|name| trust.roster().iter().all(|(known, _)| known != *name))
         {
             return Err(self
                 .machine
@@ -74,10 +74,9 @@ impl Call {
             return Ok(Arc::default());
         }
         let (call, store) = (self.unattended(), store.clone());
-        let builders =
-            Builders::new(self.machine.home().into(), remote.builders, trust, move || {
-                call.judgement(&store, None).ok()
-            });
+        let builders = Builders::new(self.machine.home().into(), nodes, trust, move || {
+            call.judgement(&store, None).ok()
+        });
         Ok(Helpers::Builders(builders.into()).into())
     }
 
@@ -137,7 +136,7 @@ impl Machine {
         if executed.is_empty() {
             return Ok(());
         }
-        let Some(settings) = self.remote_settings()?.executor else { return Ok(()) };
+        let Some(settings) = self.whole_config()?.executor else { return Ok(()) };
         let results = cluster::Results::open(self.home(), &settings)?;
         for action in executed {
             if let Some(local) = store.realisation(action)?

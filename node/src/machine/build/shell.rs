@@ -7,7 +7,12 @@ use std::{
 };
 
 use eval::{Evaluation, Mode, Root};
-pub use exec::internal::shell::*;
+use exec::shell::steps::{Script, shell_input};
+pub use exec::shell::{
+    Keyboard, Opening, Session,
+    messages::{Event, FILE_BYTES_MAX, Input},
+    steps::{describe, phase},
+};
 use protocol::{
     action::{Action, BuildAction},
     derivation::{Build, Kind, Step},

@@ -24,36 +24,41 @@ impl BuildOptions {
     }
 }
 
-/// Tells the cost of the packages that must be built, and asks once if that takes long. Returns the
-/// temporary node, which the builds use again.
-pub fn announce_builds<'p>(
-    call: &Call,
-    store: &Arc<Store>,
-    packages: impl IntoIterator<Item = (&'p Path, &'p Evaluation)>,
-    options: &BuildOptions,
-) -> Result<Option<LocalNode>> {
-    let is_alone = call.attesters()?.is_empty();
-    let mut node = None;
-    let mut reasons = Vec::new();
-    let mut situation = Situation::new(options.intent(Intent::Program), Availability::Unaccepted);
-    for (root, evaluation) in packages.into_iter().filter(|(root, _)| call.machine.is_set(root)) {
-        if call.known(store, evaluation)?.values().all(|(_, outputs)| outputs.is_some()) {
-            continue;
+#[doc(hidden)]
+impl Call {
+    /// Tells the cost of the packages that must be built, and asks once if that takes long. Returns the
+    /// temporary node, which the builds use again.
+    pub fn announce_builds<'p>(
+        &self,
+        store: &Arc<Store>,
+        packages: impl IntoIterator<Item = (&'p Path, &'p Evaluation)>,
+        options: &BuildOptions,
+    ) -> Result<Option<LocalNode>> {
+        let is_alone = self.attesters()?.is_empty();
+        let mut node = None;
+        let mut reasons = Vec::new();
+        let mut situation =
+            Situation::new(options.intent(Intent::Program), Availability::Unaccepted);
+        for (root, evaluation) in packages.into_iter().filter(|(root, _)| self.machine.is_set(root))
+        {
+            if self.known(store, evaluation)?.values().all(|(_, outputs)| outputs.is_some()) {
+                continue;
+            }
+            if node.is_none() && !is_alone {
+                node = Some(self.node(store, Reach::Peers)?.1);
+            }
+            self.check_supply(store, root, evaluation, situation.intent)?;
+            let Some(reason) = self.lack_of_votes(store, evaluation) else { continue };
+            let Some(cost) = self.cost(root, evaluation)? else { continue };
+            self.machine.notify(Event::WillBuild { name: &evaluation.roots[0].name, cost: &cost });
+            reasons.push(if is_alone { BuildReason::NoGroup } else { reason });
+            situation.planned += cost.cpu_seconds;
         }
-        if node.is_none() && !is_alone {
-            node = Some(call.node(store, Reach::Peers)?.1);
+        if supply::decide(&situation) == Decision::Ask {
+            self.machine.ask_before_building(situation.planned, &reasons)?;
         }
-        call.check_supply(store, root, evaluation, situation.intent)?;
-        let Some(reason) = call.lack_of_votes(store, evaluation) else { continue };
-        let Some(cost) = call.cost(root, evaluation)? else { continue };
-        call.machine.notify(Event::WillBuild { name: &evaluation.roots[0].name, cost: &cost });
-        reasons.push(if is_alone { BuildReason::NoGroup } else { reason });
-        situation.planned += cost.cpu_seconds;
+        Ok(node.flatten())
     }
-    if supply::decide(&situation) == Decision::Ask {
-        call.machine.ask_before_building(situation.planned, &reasons)?;
-    }
-    Ok(node.flatten())
 }
 
 impl Call {
@@ -200,7 +205,7 @@ impl Call {
 
 impl Machine {
     fn ask_before_building(&self, seconds: f64, reasons: &[BuildReason]) -> Result<()> {
-        match self.console.accepts_build(seconds, reasons) {
+        match self.frontend.accepts_build(seconds, reasons) {
             true => Ok(()),
             false => Err(ExtraError::Declined.into()),
         }

@@ -12,7 +12,7 @@ use std::{
 
 use local::{
     document,
-    internal::staging::{self, Staging},
+    staging::{self, Staging},
 };
 use platform::{files::rename, paths::Real as _};
 use store::Store;

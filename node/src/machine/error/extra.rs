@@ -63,7 +63,7 @@ pub enum ExtraError {
     #[error(transparent)]
     Export(super::exports::ExportError),
     #[error(transparent)]
-    Advisories(#[from] bom::internal::osv::DataError),
+    Advisories(#[from] bom::osv::DataError),
 }
 
 /// The nearest thing to a package that does not exist.

@@ -13,8 +13,8 @@ use protocol::name::Name;
 use store::Store;
 use trust::{
     group::Document,
-    internal::turns::{Duty, SILENCE_MAX, Tally, Turns},
     resolve::{NodeState, Resolution},
+    turns::{Duty, SILENCE_MAX, Tally, Turns},
     verdict::Verdict,
 };
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use attest::{internal::audience::Audience, key::KeyFileError};
+use attest::{audience::Audience, key::KeyFileError};
 use mirror::Address;
-use protocol::{internal::secret::Secret, key::AttesterKey, name::Name, ticket::Ticket};
+use protocol::{key::AttesterKey, name::Name, secret::Secret, ticket::Ticket};
 use serde_json::{Value, json};
 use store::LookupError;
 use trust::{
@@ -64,23 +64,21 @@ pub struct Additions {
     pub is_delay_new: bool,
 }
 
-/// Like [`Call::draft_group`].
-pub fn draft(call: &Call, changes: &Changes, additions: &Additions) -> Result<Document> {
-    call.draft(changes, additions)
-}
-
-/// Lets pushes write the new set of a draft, so that further admins can review it before they sign.
-/// Returns `false` if nobody needs that, or if a mirror could publish the set of a private group.
-pub fn offer_drafted_set(machine: &Machine, draft: &Document) -> Result<bool> {
-    let Some(current) = machine.group()? else { return Ok(false) };
-    let nar = draft.packages(u64::MAX).nar;
-    let is_offered = [&current, draft].iter().any(|version| version.terms().admins.len() > 1)
-        && current.terms().packages.iter().all(|set| set.nar != nar)
-        && trust::internal::secret(&current) == trust::internal::secret(draft);
-    if is_offered {
-        machine.offer_archives(&*machine.store()?, [nar])?;
+#[doc(hidden)]
+impl Machine {
+    /// Lets pushes write the new set of a draft, so that further admins can review it before they sign.
+    /// Returns `false` if nobody needs that, or if a mirror could publish the set of a private group.
+    pub fn offer_drafted_set(&self, draft: &Document) -> Result<bool> {
+        let Some(current) = self.group()? else { return Ok(false) };
+        let nar = draft.packages(u64::MAX).nar;
+        let is_offered = [&current, draft].iter().any(|version| version.terms().admins.len() > 1)
+            && current.terms().packages.iter().all(|set| set.nar != nar)
+            && current.secret() == draft.secret();
+        if is_offered {
+            self.offer_archives(&*self.store()?, [nar])?;
+        }
+        Ok(is_offered)
     }
-    Ok(is_offered)
 }
 
 impl Call {
@@ -90,7 +88,8 @@ impl Call {
         self.draft(changes, &Additions::default())
     }
 
-    fn draft(&self, changes: &Changes, additions: &Additions) -> Result<Document> {
+    #[doc(hidden)]
+    pub fn draft(&self, changes: &Changes, additions: &Additions) -> Result<Document> {
         let current = self.latest_group()?;
         let (mut terms, mut members) = match &current {
             Some(current) => (current.next_terms(), current.members().clone()),
@@ -193,11 +192,11 @@ impl Machine {
             return Err(ExtraError::NoSource.into());
         }
         for mirror in &terms.mirrors {
-            if let Some(character) = trust::internal::refused_character(mirror) {
+            if let Some(character) = trust::group::terms::refused_character(mirror) {
                 return Err(ExtraError::MirrorCharacter(mirror.clone(), character).into());
             }
         }
-        let mut secret = current.and_then(trust::internal::secret);
+        let mut secret = current.and_then(Document::secret);
         let is_private = Audience::read(self.home()) != Audience::Everyone;
         let loses_login = is_private && secret.is_none() && terms.mirrors.is_empty();
         if is_secret_new || loses_login {
@@ -211,7 +210,7 @@ impl Machine {
                 None => self.tell(Notice::OpenMirror(mirror)),
             }
         }
-        Ok(trust::internal::draft(terms, secret)?)
+        Ok(Document::draft(terms, secret)?)
     }
 
     fn add_members(&self, members: &mut Roster, changes: &Changes, is_new: bool) -> Result<()> {

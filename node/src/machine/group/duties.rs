@@ -27,12 +27,9 @@ pub use self::{
     seeding::{Seeded, Seeder},
     working::{Worked, Worker},
 };
-use crate::{
-    config::NodeSettings,
-    machine::{
-        Call, Machine, Result,
-        group::{contact::Timeouts, pushing},
-    },
+use crate::machine::{
+    Call, Result,
+    group::{contact::Timeouts, pushing},
 };
 
 /// Interval at which the mirrors are asked. Nodes announce their new versions.
@@ -67,9 +64,10 @@ impl Duties {
     pub fn read(call: &Call) -> Result<Option<Self>> {
         let machine = &call.machine;
         let Some(group) = machine.group()? else { return Ok(None) };
-        let (config, remote) = machine.whole_config()?;
+        let whole = machine.whole_config()?;
+        let config = whole.config();
         let member = machine.member_name()?;
-        let stated = remote.node.seed_bytes;
+        let stated = whole.node().seed_bytes;
         let is_reachable = || {
             let status = machine.client().and_then(|node| call.block_on(node.status()).ok()?.ok());
             status.is_some_and(|status| matches!(status.reachable, Reachable::Yes { .. }))
@@ -138,8 +136,4 @@ impl Retry {
     fn is_due(&self) -> bool {
         self.at <= Instant::now()
     }
-}
-
-pub fn node_settings(machine: &Machine) -> Result<NodeSettings> {
-    Ok(machine.remote_settings()?.node)
 }

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use attest::{intoto::output_files, key::KeyFile};
-use mirror::{Destination, internal::envelopes};
+use mirror::{Destination, envelopes};
 use protocol::{
     id::ActionId,
     name::Name,

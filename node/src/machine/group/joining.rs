@@ -2,13 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use attest::{
-    group::Membership,
-    internal::{audience::Audience, ties::Ties},
-    judgement::TrustStateError,
-};
+use attest::{audience::Audience, group::Membership, judgement::TrustStateError, ties::Ties};
 use local::tree::Tree;
-use mirror::{Address, Link, internal::Invitation};
+use mirror::{Address, Link, invitation::Invitation};
 use net::control::NodeClient;
 use store::LookupError;
 use trust::{
@@ -146,7 +142,7 @@ impl Call {
         if !nodes.is_empty() {
             Ties::change(self.machine.home(), |ties| ties.nodes.clone_from(&nodes))?;
         }
-        store::internal::share_again(self.machine.home(), &first).map_err(LookupError::from)?;
+        store::shared::share_again(self.machine.home(), &first).map_err(LookupError::from)?;
         self.forget_mirrors();
         self.ask_mirrors(&store)
     }
@@ -182,7 +178,7 @@ impl Call {
         if NodeClient::connect(home).is_ok() {
             return Err(ExtraError::LeavesWhileServing.into());
         }
-        Ok(store::internal::withhold(home, &group).map_err(LookupError::from)?)
+        Ok(store::shared::withhold(home, &group).map_err(LookupError::from)?)
     }
 
     /// Like [`Machine::group`], but asks the mirrors first.

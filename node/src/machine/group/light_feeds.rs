@@ -56,9 +56,9 @@ impl Call {
         };
         let mut feeds =
             LightFeeds::load(store, self.machine.cache(), voters, mirrors, Box::new(report))?;
-        let console = self.machine.console.clone();
+        let frontend = self.machine.frontend.clone();
         feeds.on_false_index = Box::new(move |key| {
-            console.notice(Notice::FalseIndex { key, name: roster.name_of(key) })
+            frontend.notice(Notice::FalseIndex { key, name: roster.name_of(key) })
         });
         Ok(feeds.into())
     }

@@ -3,12 +3,8 @@
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
-use mirror::{Address, Link, internal::Invitation};
-use net::{
-    control::NodeClient,
-    driver::Reachable,
-    internal::{Handle, tickets},
-};
+use mirror::{Address, Link, invitation::Invitation};
+use net::{control::NodeClient, driver::Reachable, handle::Handle, tickets};
 use protocol::ticket::Ticket;
 use tokio::time::{sleep, timeout};
 use trust::group::Document;
@@ -33,18 +29,22 @@ struct Opened {
     mirror: Option<Address>,
 }
 
-/// Returns the link to a version, with the mirrors and the nodes that this store knows now.
-pub fn link(call: &Call, document: &Document, first: Option<Address>) -> Result<Invitation> {
-    let home = call.machine.home();
-    let running = NodeClient::connect(home).ok();
-    let status = running.map(|node| call.block_on(node.status())).transpose()?.and_then(Result::ok);
-    let is_reached =
-        status.as_ref().is_some_and(|status| matches!(status.reachable, Reachable::Yes { .. }));
-    let is_listed = call.machine.is_listed()?;
-    let own = status.as_ref().and_then(tickets::from_status);
-    let own = own.filter(|own| is_reached || is_listed || tickets::has_public_address(own));
-    let first = if first.is_some() { first } else { serving_mirror(call, document)? };
-    Ok(Invitation::new(document, first, tickets::in_group(home, document, own)))
+#[doc(hidden)]
+impl Call {
+    /// Returns the link to a version, with the mirrors and the nodes that this store knows now.
+    pub fn link(&self, document: &Document, first: Option<Address>) -> Result<Invitation> {
+        let home = self.machine.home();
+        let running = NodeClient::connect(home).ok();
+        let status =
+            running.map(|node| self.block_on(node.status())).transpose()?.and_then(Result::ok);
+        let is_reached =
+            status.as_ref().is_some_and(|status| matches!(status.reachable, Reachable::Yes { .. }));
+        let is_listed = self.machine.is_listed()?;
+        let own = status.as_ref().and_then(tickets::from_status);
+        let own = own.filter(|own| is_reached || is_listed || tickets::has_public_address(own));
+        let first = if first.is_some() { first } else { serving_mirror(self, document)? };
+        Ok(Invitation::new(document, first, tickets::in_group(home, document, own)))
+    }
 }
 
 /// Returns the first mirror that has a version. The others get it only with their next push.
@@ -56,28 +56,33 @@ fn serving_mirror(call: &Call, document: &Document) -> Result<Option<Address>> {
     call.block_on_thread(move || mirrors.first_with(&document))
 }
 
-/// Returns the ticket of this store's node, which need not be running.
-pub fn own_ticket(call: &Call) -> Result<Ticket> {
-    let machine = &call.machine;
-    machine.create_home()?;
-    let attester = Some(machine.key()?.attester());
-    let ticket = match NodeClient::connect(machine.home()) {
-        Ok(node) => tickets::from_status(&call.block_on(node.status())??),
-        Err(_) => call.block_on(tickets::predict(machine.home(), &machine.config()?.network))??,
-    };
-    Ok(Ticket { attester, ..ticket.ok_or(ExtraError::NotListening)? })
-}
-
-/// Like [`Call::plan_join`], for the version that a link pins.
-pub fn plan_invitation(call: &Call, link: &Invitation) -> Result<JoinPlan> {
-    let machine = &call.machine;
-    if call.request.offline || machine.config()?.fetch.offline {
-        return Err(MemberError::Offline.into());
+#[doc(hidden)]
+impl Call {
+    /// Returns the ticket of this store's node, which need not be running.
+    pub fn own_ticket(&self) -> Result<Ticket> {
+        let machine = &self.machine;
+        machine.create_home()?;
+        let attester = Some(machine.key()?.attester());
+        let ticket = match NodeClient::connect(machine.home()) {
+            Ok(node) => tickets::from_status(&self.block_on(node.status())??),
+            Err(_) => {
+                self.block_on(tickets::predict(machine.home(), &machine.config()?.network))??
+            }
+        };
+        Ok(Ticket { attester, ..ticket.ok_or(ExtraError::NotListening)? })
     }
-    let needs_node = !link.nodes.is_empty() && machine.client().is_none();
-    let _temporary = needs_node.then(|| machine.start_node(&machine.store()?)).transpose()?;
-    let Opened { document, mirror } = call.block_on(open(call, link))??;
-    call.plan_join_by(document, mirror.or(link.mirrors.first().cloned()), Some(link))
+
+    /// Like [`Call::plan_join`], for the version that a link pins.
+    pub fn plan_invitation(&self, link: &Invitation) -> Result<JoinPlan> {
+        let machine = &self.machine;
+        if self.request.offline || machine.config()?.fetch.offline {
+            return Err(MemberError::Offline.into());
+        }
+        let needs_node = !link.nodes.is_empty() && machine.client().is_none();
+        let _temporary = needs_node.then(|| machine.start_node(&machine.store()?)).transpose()?;
+        let Opened { document, mirror } = self.block_on(open(self, link))??;
+        self.plan_join_by(document, mirror.or(link.mirrors.first().cloned()), Some(link))
+    }
 }
 
 /// Returns the first answer. If there is none, the error is that of the first source.

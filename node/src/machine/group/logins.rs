@@ -2,9 +2,9 @@
 
 use std::io;
 
-use attest::internal::audience;
-use fetch::internal::logins::{Logins, SECRET_BYTES_MAX, Source, VARIABLE};
-use local::internal::records::Records;
+use attest::audience;
+use fetch::logins::{Logins, SECRET_BYTES_MAX, Source, VARIABLE};
+use local::records::Records;
 use mirror::Address;
 
 use crate::machine::{Machine, Result};

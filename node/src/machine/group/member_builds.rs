@@ -9,8 +9,8 @@ use serde_json::json;
 use store::Store;
 use tokio::time::Instant;
 use trust::{
-    internal::turns::Duty,
     resolve::{NodeState, OutputSource},
+    turns::Duty,
 };
 
 use crate::machine::{
@@ -42,11 +42,6 @@ pub struct GroupWork<'w> {
     pub publish: &'w dyn Fn(),
 }
 
-/// Like [`Call::build_group`].
-pub fn build_group(call: &Call, work: &GroupWork<'_>) -> Result<GroupBuild> {
-    call.work_for_group(work)
-}
-
 impl Call {
     /// Builds what `member`, or else this machine, has not voted for. `only` replaces the attributes
     /// in the document.
@@ -60,7 +55,8 @@ impl Call {
         self.work_for_group(&GroupWork { member, only, time, jobs, publish: &|| {} })
     }
 
-    fn work_for_group(&self, work: &GroupWork<'_>) -> Result<GroupBuild> {
+    #[doc(hidden)]
+    pub fn work_for_group(&self, work: &GroupWork<'_>) -> Result<GroupBuild> {
         let GroupWork { member, only, time, jobs, publish } = *work;
         self.machine.check_confined()?;
         let deadline = time.and_then(|time| Instant::now().checked_add(time));

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use net::{
     control::{ControlError, NodeClient},
-    internal::tickets,
+    tickets,
 };
-use protocol::{internal::secret::Secret, ticket::Ticket};
+use protocol::{secret::Secret, ticket::Ticket};
 use trust::group::{Chain, Document, GroupError};
 
 use crate::{

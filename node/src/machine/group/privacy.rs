@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use attest::{group::Membership, internal::ties::Ties};
+use attest::{group::Membership, ties::Ties};
 use mirror::{Fault, Problem};
 
 use crate::machine::{Machine, Result, group::logins, notice::Notice};
@@ -22,7 +22,7 @@ impl Machine {
             .iter()
             .filter(|fault| matches!(fault.problem, Problem::Login));
         let mut is_private =
-            trust::internal::secret(document).is_some() || refusals.count() >= mirrors.len().max(1);
+            document.secret().is_some() || refusals.count() >= mirrors.len().max(1);
         for mirror in mirrors.iter().chain(&group.address) {
             is_private |= logins::covers(self, mirror)?;
         }

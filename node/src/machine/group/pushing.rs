@@ -7,12 +7,9 @@ use std::{
 };
 
 use attest::{
-    internal::{audience::Audience, ties::Ties},
-    judgement::TrustState,
-    key::KeyFile,
-    summary::Summary,
+    audience::Audience, judgement::TrustState, key::KeyFile, summary::Summary, ties::Ties,
 };
-use mirror::{Destination, PushError, diskless, internal::hosting, push};
+use mirror::{Destination, PushError, diskless, hosting, push};
 use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name};
 use store::Store;
 use trust::{group::Document, roster::SELF};
@@ -157,7 +154,7 @@ impl Call {
         let write = move || -> Result<Pushed, PushError> {
             let (to, store) = handles;
             let archives =
-                mirror::internal::push_archives(&to, &store, &Vec::from_iter(nars), splits)?;
+                mirror::push::archives_or_parts(&to, &store, &Vec::from_iter(nars), splits)?;
             hosting::protect_from_git(&to)?;
             membership.iter().try_for_each(|membership| push::documents(&to, &membership.chain))?;
             let signed = builder.map(|key| diskless::sign(&to, &store, &key, group.as_ref()));
@@ -275,7 +272,7 @@ impl Machine {
         let last = Summary::read(store, self.cache(), &key, Some(&group))?.acknowledged;
         let is_member = group.member(&self.keys().attesters()?).is_some();
         let is_ahead =
-            attest::internal::news::is_ahead(&attest::key_status(store, &key)?, &store.head(&key)?);
+            attest::news::is_ahead(&attest::key_status(store, &key)?, &store.head(&key)?);
         let is_due = is_ahead || last.is_none_or(|last| last.number < group.terms().number);
         Ok((is_member && is_due).then_some(group))
     }

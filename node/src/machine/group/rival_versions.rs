@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use local::internal::records::Records;
+use local::records::Records;
 use protocol::id::GroupId;
 use trust::group::{Document, GroupError};
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use bom::internal::{
+use bom::{
     bill::{Bill, Component},
     osv::{
         self, Advisory, Answers, Kind, Obstacle, Query,

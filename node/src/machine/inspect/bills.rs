@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bom::internal::bill::{Bill, Contents};
+use bom::bill::{Bill, Contents};
 use eval::{Evaluation, Mode, Root};
 use protocol::id::NarHash;
 use run::profile::Installed;
@@ -16,7 +16,7 @@ use crate::{
         notice::Notice,
         package_name::PackageName,
         purpose::Purpose,
-        release::by_name::{OpenedRelease, open_release},
+        release::by_name::OpenedRelease,
     },
     tools::Tools,
 };
@@ -70,7 +70,7 @@ pub(crate) fn packages(call: &Call, project: &Project, name: Option<&str>) -> Re
         let package = PackageName::parse(text, project.file.as_deref())?;
         let is_shadowed = matches!(package, PackageName::Release(_))
             && call.unattended().defines(project, name)?;
-        if !is_shadowed && let Some(OpenedRelease { call, found }) = open_release(call, &package)? {
+        if !is_shadowed && let Some(OpenedRelease { call, found }) = call.open_release(&package)? {
             let evaluation = call.evaluate_release(&found, Mode::Build)?;
             return Ok(vec![Subject {
                 name: found.name(),

@@ -9,12 +9,10 @@
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
 use attest::{
-    internal::{
-        envelope::Envelope,
-        predicates::{Accepted, Verification, own_provenance},
-    },
+    envelope::Envelope,
     intoto::output_files,
     judgement::Excerpts as _,
+    predicates::{Accepted, Verification, own_provenance},
 };
 use eval::{BUILD_FILE, Mode};
 use protocol::{
@@ -126,7 +124,7 @@ impl<'e> Export<'e> {
         let signed = self.claims(&last.action)?.into_iter().find(is_vote).ok_or_else(no_vote)?;
         let files = self.files(&side.outputs)?;
         let mirrors = self.call.mirrors();
-        let download = move || mirror::internal::envelopes::download(&*mirrors?, &signed, &files);
+        let download = move || mirror::client::envelopes::download(&*mirrors?, &signed, &files);
         self.call.block_on_thread(download)?.ok_or_else(|| {
             ExportError::NoEnvelope { target: self.target.into(), builder: vote.voter.clone() }
                 .into()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use eval::{Mode, Root};
 use protocol::{id::ActionId, name::Name};
-use store::{Store, internal::failed};
+use store::{Store, failed};
 
 use crate::machine::{Call, Project, Result, ran_without_outputs, single_root};
 

@@ -5,9 +5,8 @@ use run::profile::{Installed, ProfileError};
 use serde::Serialize;
 
 use crate::machine::{
-    Call, Error, Event, Project, Result, Supply,
-    package_name::PackageName,
-    release::by_name::{OpenedRelease, open_release},
+    Call, Error, Event, Project, Result, Supply, package_name::PackageName,
+    release::by_name::OpenedRelease,
 };
 
 /// An installed program whose package has changed. The versions are equal if only its build has.
@@ -70,7 +69,7 @@ impl Call {
         if let PackageName::ReleaseFile(_) = package {
             return Ok(None);
         }
-        if let Some(OpenedRelease { found, .. }) = open_release(self, &package)? {
+        if let Some(OpenedRelease { found, .. }) = self.open_release(&package)? {
             let version = Some(found.release().version.to_string());
             return Ok(Some(Current { version, output: Some(found.package()?.output.nar) }));
         }

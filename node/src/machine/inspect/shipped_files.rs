@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bom::internal::document::ShippedFile;
+use bom::document::ShippedFile;
 use data_encoding::HEXLOWER;
 use eval::{Evaluation, Root};
 use protocol::output::Output;

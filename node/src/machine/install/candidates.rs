@@ -12,11 +12,8 @@ use protocol::name::Name;
 use run::profile::Selection;
 
 use crate::machine::{
-    AuthorLink, Call, Error, Found, InstallError, Project, Result,
-    package_name::PackageName,
-    project::locating::foreign_root,
-    release::by_name::{OpenedRelease, open_release},
-    single_root,
+    AuthorLink, Call, Error, Found, InstallError, Project, Result, package_name::PackageName,
+    project::locating::foreign_root, release::by_name::OpenedRelease, single_root,
 };
 
 /// Maximum length of an installed program's description, in characters.
@@ -77,7 +74,7 @@ impl Call {
         mut from: Selection,
         package: &PackageName,
     ) -> Result<Candidate> {
-        let Some(OpenedRelease { call, found }) = open_release(self, package)? else {
+        let Some(OpenedRelease { call, found }) = self.open_release(package)? else {
             return self.project_candidate(from);
         };
         match package {

@@ -9,10 +9,7 @@ use store::Store;
 
 use crate::machine::{
     BuildOptions, Call, Event, InstallPlan, Package, Result,
-    build::{
-        supply::{self, Availability, Decision, Intent, Situation},
-        supply_checks,
-    },
+    build::supply::{self, Availability, Decision, Intent, Situation},
     install::{
         candidates::{Candidate, shorten},
         saved_bills,
@@ -86,7 +83,7 @@ impl Call {
         let packages = candidates
             .values()
             .map(|candidate| (candidate.directory.as_path(), &candidate.evaluation));
-        let _node = supply_checks::announce_builds(self, &store, packages, options)?;
+        let _node = self.announce_builds(&store, packages, options)?;
         let mut programs = Programs::new();
         for (name, candidate) in candidates {
             let Root { access, description, version, .. } = candidate.root().clone();

@@ -9,9 +9,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use local::internal::records::Records;
+use local::records::Records;
 use protocol::{id::NarHash, name::Name};
-use run::{internal::projects, profile::Programs};
+use run::profile::{Programs, projects};
 use serde::{Deserialize, Serialize};
 
 use crate::{

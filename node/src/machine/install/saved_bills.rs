@@ -2,7 +2,7 @@
 
 use std::{fs, io, path::PathBuf};
 
-use bom::internal::bill::Bill;
+use bom::bill::Bill;
 use eval::Evaluation;
 use local::document;
 use protocol::format::Format;

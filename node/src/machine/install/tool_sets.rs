@@ -11,7 +11,7 @@ use crate::{
     machine::{
         Call, Error, Project, Result,
         error::extra::{ExtraError, KnownVersions},
-        group::{earlier_sets::DeliveredSets, links, updates::waiting_set},
+        group::{earlier_sets::DeliveredSets, updates::waiting_set},
     },
     release::PROJECT,
     sets::{self, Origin, Pin},
@@ -79,7 +79,7 @@ impl<'c> ToolSets<'c> {
     /// Returns the group's link for a project's files, which may be more public than the group.
     fn link(&self) -> Result<Option<String>> {
         let Some(group) = &self.group else { return Ok(None) };
-        Ok(Some(links::link(self.call, group, None)?.without_secret().to_string()))
+        Ok(Some(self.call.link(group, None)?.without_secret().to_string()))
     }
 
     /// Returns the same set, with the current link if the set is from the store's group.

@@ -1,7 +1,7 @@
 //! Provides the files of commits, for Git dependencies and for the sources of foreign files.
 
-use eval::{Request, internal::checkout::Wanted};
-use fetch::internal::git;
+use eval::{Request, checkout::Wanted};
+use fetch::git;
 use local::tree::{self, Tree};
 use platform::paths::Real as _;
 

@@ -32,7 +32,7 @@ impl Call {
 
     /// Like [`Call::evaluate_request`], and leaves the Git dependencies among the request's sets.
     pub(crate) fn evaluate_with_commits(&self, request: &mut Request) -> Result<Evaluation> {
-        let trace = |line: &str| match eval::internal::warning::from_trace(line) {
+        let trace = |line: &str| match eval::warning::from_trace(line) {
             Some(text) => self.machine.tell(Notice::FromBuildFile(text)),
             None => self.machine.notify(Event::Trace(line)),
         };

@@ -11,7 +11,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cargo_plan::internal::modules::{is_workspace_of, paths_outside};
+use cargo_plan::modules::{is_workspace_of, paths_outside};
 use eval::{Mode, Request};
 use local::document;
 use platform::paths::Real as _;

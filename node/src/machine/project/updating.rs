@@ -100,7 +100,7 @@ impl Call {
         let mut edits = Vec::new();
         for fetch in self.own_fetches(project, names, pins)? {
             if matches!(fetch.location, Location::Debian { .. })
-                && !fetch::internal::reads_security_archive(&self.machine.config()?.fetch)
+                && !fetch::debian::reads_security_archive(&self.machine.config()?.fetch)
             {
                 self.machine.tell(Notice::NoSecurityArchive);
             }

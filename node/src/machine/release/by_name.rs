@@ -15,19 +15,22 @@ pub struct OpenedRelease {
     pub found: Found,
 }
 
-/// Returns the release that a name stands for, or `None` for an attribute.
-pub fn open_release(call: &Call, name: &PackageName) -> Result<Option<OpenedRelease>> {
-    let call = match name {
-        PackageName::Link(author) => call.trusting(author)?,
-        _ => call.clone(),
-    };
-    let found = match name {
-        PackageName::Attribute(_) => return Ok(None),
-        PackageName::Release(reference) => call.find_release(reference)?,
-        PackageName::ReleaseFile(path) => call.open_release_file(path)?,
-        PackageName::Link(author) => call.find_release(&author.reference())?,
-    };
-    Ok(Some(OpenedRelease { call, found }))
+#[doc(hidden)]
+impl Call {
+    /// Returns the release that a name stands for, or `None` for an attribute.
+    pub fn open_release(&self, name: &PackageName) -> Result<Option<OpenedRelease>> {
+        let call = match name {
+            PackageName::Link(author) => self.trusting(author)?,
+            _ => self.clone(),
+        };
+        let found = match name {
+            PackageName::Attribute(_) => return Ok(None),
+            PackageName::Release(reference) => call.find_release(reference)?,
+            PackageName::ReleaseFile(path) => call.open_release_file(path)?,
+            PackageName::Link(author) => call.find_release(&author.reference())?,
+        };
+        Ok(Some(OpenedRelease { call, found }))
+    }
 }
 
 impl Call {

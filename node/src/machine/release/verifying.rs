@@ -18,7 +18,7 @@ use std::{
 };
 
 use eval::{BUILD_FILE, Evaluation, Mode, Request};
-use fetch::internal::git;
+use fetch::git;
 use local::tree::{Packed, Tree};
 use platform::paths::Real as _;
 use protocol::{name::Name, output::Output};

@@ -2,11 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use attest::{
-    internal::{envelope::Envelope, predicates::own_provenance},
-    key::KeyFile,
-};
-use bom::internal::{bill::Bill, dependencies::Graph};
+use attest::{envelope::Envelope, key::KeyFile, predicates::own_provenance};
+use bom::{bill::Bill, dependencies::Graph};
 use protocol::{id::DerivationId, intoto::OutputFile, name::Name, statement::Signed};
 use serde_json::Value;
 

@@ -7,8 +7,8 @@ use std::{
 
 use net::{
     control::NodeClient,
-    driver::{Command, Driver, NodeEvent, execute::Requester},
-    internal::{FAREWELL_TIMEOUT, Handle},
+    driver::{Command, Driver, FAREWELL_TIMEOUT, NodeEvent, execute::Requester},
+    handle::Handle,
     peers::PeersFile,
 };
 use store::Store;
@@ -109,7 +109,7 @@ impl Call {
         if absent.is_empty() {
             return Ok(Vec::new());
         }
-        let owners = net::internal::tickets::owners(self.machine.home())?;
+        let owners = net::tickets::owners(self.machine.home())?;
         let roster = self.attesters()?;
         let name = |id: &String| {
             let owner = roster

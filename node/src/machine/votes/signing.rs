@@ -134,7 +134,7 @@ impl Machine {
 
     /// Returns `true` if the user allows builds for others without a process sandbox.
     pub fn builds_unconfined(&self) -> Result<bool> {
-        Ok(self.remote_settings()?.build_unconfined)
+        Ok(self.whole_config()?.build_unconfined)
     }
 
     /// Fails unless this machine may execute other people's builds.

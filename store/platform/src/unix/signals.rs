@@ -97,7 +97,8 @@ pub fn watch(
 }
 
 /// Adds a signal after [`watch`].
-pub(crate) fn watch_too(signal: i32) -> io::Result<()> {
+#[doc(hidden)]
+pub fn watch_too(signal: i32) -> io::Result<()> {
     if RINGER.load(SeqCst) < 0 {
         return Err(io::ErrorKind::NotConnected.into());
     }

@@ -37,7 +37,8 @@ pub fn watch(
     super::checked(unsafe { SetConsoleCtrlHandler(Some(handle), 1) })
 }
 
-pub(crate) fn watch_too(_: i32) -> io::Result<()> {
+#[doc(hidden)]
+pub fn watch_too(_: i32) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

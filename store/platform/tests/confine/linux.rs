@@ -12,7 +12,7 @@ use std::{
     process::{Command, ExitCode, ExitStatus},
 };
 
-use platform::{confine::confine, internal::STRICT};
+use platform::{confine::confine, process::STRICT};
 use rustix::{
     fs::{CWD, Mode, OFlags, ResolveFlags, open, openat, openat2},
     io::Errno,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::{id::NarHash, internal::swarm::Holdings, limits::PIECE_BYTES, time::Time};
+use protocol::{id::NarHash, limits::PIECE_BYTES, swarm::Holdings, time::Time};
 
 use super::{Download, SearchState};
 use crate::{Effect, NodeId, Replicator};
@@ -100,7 +100,8 @@ impl Replicator {
     }
 
     /// Returns the archives about which a peer should get a report now.
-    pub(crate) fn unreported(&self, node: NodeId) -> Vec<NarHash> {
+    #[doc(hidden)]
+    pub fn due_holdings(&self, node: NodeId) -> Vec<NarHash> {
         let is_due = |download: &Download| {
             download.size > PIECE_BYTES
                 && download.crowd.is_report_due(&node, &download.holdings(), self.now)
@@ -110,7 +111,8 @@ impl Replicator {
     }
 
     /// Returns this node's part of an archive, and records that a peer gets it.
-    pub(crate) fn report(&mut self, node: NodeId, nar: &NarHash) -> Option<Holdings> {
+    #[doc(hidden)]
+    pub fn holdings_for(&mut self, node: NodeId, nar: &NarHash) -> Option<Holdings> {
         self.links.get(&node)?;
         let download = self.downloads.archives.get_mut(nar)?;
         let holdings = download.holdings();

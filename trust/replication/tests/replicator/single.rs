@@ -6,18 +6,17 @@ use std::collections::BTreeSet;
 use protocol::{
     evidence::{Equivocation, Evidence, Revocation, UnverifiedEvidence},
     id::{ActionId, NarHash, StatementId},
-    internal::swarm::HeadsDigest,
     key::{AttesterKey, SigningKey},
     message::{FeedHead, Gossip, ProofsDigest, Request, Response},
     name::Name,
     output::Output,
     statement::{Attestation, Body, Statement, Unverified},
+    swarm::HeadsDigest,
     time::Time,
 };
 use replication::{
     DownloadError, Effect, IngestResult, Input, LookupKey, Misbehaviour, NodeId, Relay, Serve,
-    internal::{Signal, Swarming as _},
-    limits,
+    limits, signals::Signal,
 };
 
 use super::{

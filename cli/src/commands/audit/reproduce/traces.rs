@@ -11,13 +11,14 @@ use protocol::{
     trace::{Divergence, Event, Trace},
 };
 use report::{
-    Context,
     exit::{CliError, Code},
     file,
     output::{self, Style},
     rebuild::rebuild_error,
 };
 use serde_json::json;
+
+use crate::context::Context;
 
 /// Reads a trace from another machine.
 pub(super) fn read_trace(path: &Path, action: &ActionId) -> Result<Trace, CliError> {

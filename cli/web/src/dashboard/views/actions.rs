@@ -7,9 +7,12 @@ use std::{
 };
 
 use maud::{Markup, html};
-use node::{internal::listings, judgement::package_name, machine::Call};
+use node::{
+    judgement::package_name,
+    machine::{Call, votes::listings},
+};
 use protocol::{id::ActionId, name::Name};
-use report::{exit::CliError, internal::findings::Finding, verdict::explain};
+use report::{exit::CliError, findings::Finding, verdict::explain};
 use store::Store;
 
 use super::{Part, View, outcome, part};

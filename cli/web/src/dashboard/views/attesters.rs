@@ -5,11 +5,9 @@ use node::machine::{Call, Standing};
 use protocol::name::Name;
 use report::{
     exit::{CliError, Code},
-    internal::{
-        packages,
-        standings::{self, BuilderStanding},
-    },
     output::{self, count},
+    packages,
+    standings::{self, BuilderStanding},
 };
 use trust::audit::ClaimStatus;
 

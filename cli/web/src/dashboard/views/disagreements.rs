@@ -10,8 +10,9 @@ use report::{
     comparison::Pair,
     disputes::{self, list_attesters},
     exit::CliError,
-    internal::{findings::Finding, standings},
+    findings::Finding,
     output::{self, Style},
+    standings,
 };
 use serde::Deserialize;
 use trust::{

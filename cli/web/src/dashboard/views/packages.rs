@@ -4,18 +4,20 @@ use std::sync::Arc;
 
 use maud::{Markup, html};
 use node::{
-    internal::{
-        listings::{self, Listing, Place},
-        packages::{JudgedPackage, Status, Step},
-        summaries::{Row, Summary},
+    machine::{
+        Call,
+        votes::{
+            listings::{self, Listing, Place},
+            packages::{JudgedPackage, Status, Step},
+            summaries::{Row, Summary},
+        },
     },
-    machine::Call,
     shell::quote,
 };
 use report::{
     exit::{CliError, Code},
-    internal::packages::{builders, mark, reason},
     output,
+    packages::{builders, mark, reason},
 };
 use serde::Deserialize;
 use trust::{date::Day, verdict::Outcome};

@@ -6,7 +6,7 @@ use std::{
 };
 
 use maud::{Markup, html};
-use node::{Machine, judgement::displayed_name};
+use node::{judgement::displayed_name, machine::Call};
 use report::{
     exit::CliError,
     output,
@@ -43,7 +43,7 @@ pub(in crate::dashboard) struct Wanted {
 
 /// Renders the page.
 pub(in crate::dashboard) fn policy(
-    machine: &Machine,
+    call: &Call,
     store: &Arc<Store>,
     board: &Board,
     survey: &Survey,
@@ -62,7 +62,7 @@ pub(in crate::dashboard) fn policy(
     let changes = match tried {
         None => None,
         Some(policy) => {
-            let then = machine.default_call().judgement(store, Some(policy))?;
+            let then = call.judgement(store, Some(policy))?;
             let begun = Instant::now();
             let trial = if wanted.all { LONG_TRIAL_TIME_MAX } else { TRIAL_TIME_MAX };
             let mut tried = 0;
@@ -80,7 +80,7 @@ pub(in crate::dashboard) fn policy(
             "Your policy decides whose agreement you need before you use a build."
             @if let Some(preset) = preset { " It follows the preset " strong { (preset) } "." }
         }
-        ul.lines.card { @for rule in trust::internal::words::rules(current) { li.sentence { (page::prose(&rule)) "." } } }
+        ul.lines.card { @for rule in trust::policy::words::rules(current) { li.sentence { (page::prose(&rule)) "." } } }
         h2 { "Try another policy" }
         p { "This changes nothing. It only shows which verdicts would be different." }
         form method="get" action="/policy" {

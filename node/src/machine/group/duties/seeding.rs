@@ -242,7 +242,7 @@ fn plan(
     chain: &Chain,
     wanted: &[Output],
 ) -> Result<shelf::Plan> {
-    let mut archives = store::internal::archives(store).map_err(LookupError::from)?;
+    let mut archives = store.archives().map_err(LookupError::from)?;
     archives.sort_by_key(|archive| Reverse(archive.added_at));
     let used: u64 = archives.iter().map(|archive| archive.size).sum();
     let free = platform::files::free_space(store.home()).unwrap_or(u64::MAX);
@@ -285,7 +285,7 @@ fn evictable(call: &Call, store: &Arc<Store>, chain: &Chain) -> Result<BTreeSet<
 fn evict(store: &Store, nars: &[NarHash]) -> Result<bool> {
     let begun = Instant::now();
     while !nars.is_empty() && begun.elapsed() < EVICTION_TIMEOUT {
-        match store::internal::evict(store, nars) {
+        match store.evict(nars) {
             Err(LookupError::InUse) => std::thread::sleep(EVICTION_INTERVAL),
             evicted => return Ok(evicted.map(|()| true)?),
         }

@@ -7,8 +7,8 @@ use std::{
 
 use store::{LookupError, Store};
 use trust::{
-    internal::turns::{Duty, WAIT_MAX},
     resolve::{NodeState, OutputSource},
+    turns::{Duty, WAIT_MAX},
 };
 
 use super::{Duties, FREE_BYTES_MIN, Retry};

@@ -58,7 +58,7 @@ pub fn group_packages(call: &Call) -> Result<Vec<Match>> {
 pub fn nearest_package(call: &Call, word: &str) -> Result<Option<String>> {
     let all = call.builtin_matches()?;
     let names = all.iter().flat_map(|package| package.aliases.iter().chain([&package.name]));
-    Ok(protocol::internal::spelling::nearest(&word.to_lowercase(), names.map(String::as_str)))
+    Ok(protocol::spelling::nearest(&word.to_lowercase(), names.map(String::as_str)))
 }
 
 impl Call {

@@ -4,7 +4,8 @@ use std::{collections::BTreeSet, io};
 
 use cargo_plan::{
     Outline, Platform,
-    internal::{modules, modules::Module, project::locked_version},
+    modules::{self, Module},
+    project::locked_version,
 };
 use eval::{Mode, Request};
 

@@ -61,7 +61,7 @@ pub(super) fn choose(
         Outline::of_archive(archive.index(), archive.bytes()).map_err(io::Error::other)?;
     let all = candidates::find(call, &mut snapshot, &outline, remarks)?;
     // Beside a program or JavaScript, a `cdylib` without any sign is probably for native code.
-    let has_programs = cargo_plan::internal::modules::has_programs(&outline).unwrap_or(false);
+    let has_programs = cargo_plan::modules::has_programs(&outline).unwrap_or(false);
     let least = if has_programs || kind == Some(Kind::Npm) { Signs::Weak } else { Signs::None };
     let needed = all.iter().map(Candidate::signs).max().unwrap_or(least).max(least);
     let (mut chosen, others): (Vec<_>, Vec<_>) =
@@ -202,7 +202,7 @@ fn npm_invocations(
 fn bindgen_hash(call: &Call, lock: &str) -> Result<Option<String>> {
     let table = call.machine.builtin.file("rust/bindgen.json");
     let known: Value = table.and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
-    let version = cargo_plan::internal::project::locked_version(lock, "wasm-bindgen");
+    let version = cargo_plan::project::locked_version(lock, "wasm-bindgen");
     let Some(version) = version.filter(|version| known[version].is_null()) else { return Ok(None) };
     let location = format!("crate:wasm-bindgen-cli@{version}");
     let (hash, _) = call.fetching(move |config, scratch| {

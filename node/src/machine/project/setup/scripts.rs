@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cargo_plan::{Platform, internal::modules::Module};
+use cargo_plan::{Platform, modules::Module};
 
 use super::{quoted, snapshot::Snapshot};
 

@@ -80,7 +80,7 @@ impl Snapshot {
         if may_create && file.symlink_metadata().is_err() {
             let manifest = file.with_file_name("Cargo.toml");
             match call.fetching(move |config, scratch| {
-                fetch::internal::project::generate_lock(&manifest, config, scratch)
+                fetch::project::generate_lock(&manifest, config, scratch)
             }) {
                 Ok(_) => call.machine.tell(Notice::LockedCrates),
                 Err(cause) => call.machine.tell(Notice::CratesNotLocked(&cause)),

@@ -5,11 +5,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use local::internal::records::Records;
-use protocol::internal::secret::Secret;
+use local::records::Records;
+use protocol::secret::Secret;
 
-use super::ties::Ties;
 use crate::group::{GroupFile, Membership};
+use crate::ties::Ties;
 
 /// The readers of a store's shared archives, actions and logs, and of its group's documents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,14 +48,12 @@ impl Audience {
             return Ok(if is_marked { Self::Nobody } else { Self::Everyone });
         };
         let document = group.chain.current();
-        if let Some(secret) = trust::internal::secret(document) {
+        if let Some(secret) = document.secret() {
             return Ok(Self::Group(secret));
         }
         let logins = logins(home).read::<String>()?;
         Ok(match is_marked || logins.keys().any(|address| is_login_for(address, &group)) {
-            true => {
-                trust::internal::secret_from_signature(document).map_or(Self::Nobody, Self::Group)
-            }
+            true => document.secret_from_signature().map_or(Self::Nobody, Self::Group),
             false => Self::Everyone,
         })
     }

@@ -14,7 +14,7 @@ use std::{fmt, str::FromStr};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use protocol::{
     id::bare,
-    internal::secret::Secret,
+    secret::Secret,
     ticket::{Ticket, TicketError},
 };
 use trust::group::{Acknowledgement, Document};
@@ -60,7 +60,7 @@ impl Invitation {
             mirrors: first.iter().cloned().chain(others).take(SOURCES_MAX).collect(),
             nodes: nodes.into_iter().take(SOURCES_MAX).collect(),
             version: document.acknowledgement(),
-            secret: trust::internal::secret(document),
+            secret: document.secret(),
         };
         while link.to_string().len() > LINK_BYTES_MAX && link.shorten() {}
         link

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use protocol::{internal::swarm::GREETING_NODES_MAX, time::Time};
+use protocol::{swarm::GREETING_NODES_MAX, time::Time};
 
 /// Number of peers that a node dials by its own choice. Incoming peers do not replace them, because
 /// an attacker can supply any number of those.

@@ -2,14 +2,16 @@
 
 use data_encoding::BASE64;
 use protocol::{
-    internal::intoto::{self, PAYLOAD_TYPE},
-    intoto::OutputFile,
+    intoto::{
+        OutputFile,
+        parts::{self, PAYLOAD_TYPE},
+    },
     key::{AttesterKey, Context, Signature, Signer, SignerError, Verifier},
     statement::Signed,
 };
 use serde_json::{Value, json};
 
-use super::public_key::fingerprint;
+use crate::public_key::fingerprint;
 
 /// Maximum size of a bundle from a mirror, in bytes.
 pub const BUNDLE_BYTES_MAX: u64 = 32 << 20;
@@ -49,7 +51,7 @@ pub struct Envelope {
 
 impl Envelope {
     pub fn sign(statement: &Value, key: &dyn Signer) -> Result<Self, SignerError> {
-        Ok(Self::from_dsse(key.attester(), intoto::seal(statement, key)?))
+        Ok(Self::from_dsse(key.attester(), parts::seal(statement, key)?))
     }
 
     fn from_dsse(signer: AttesterKey, mut dsse: Value) -> Self {
@@ -75,10 +77,10 @@ impl Envelope {
             .ok_or(BundleError::Malformed)?;
         let signer = vote.statement().attester;
         Verifier::new(signer)
-            .and_then(|key| key.verify(Context::InToto, &intoto::framed(&payload), &signature))
+            .and_then(|key| key.verify(Context::InToto, &parts::framed(&payload), &signature))
             .map_err(|_| BundleError::Forged(signer))?;
         let found: Value = serde_json::from_slice(&payload).map_err(|_| BundleError::Malformed)?;
-        let expected = intoto::statement(vote, None, files);
+        let expected = parts::statement(vote, None, files);
         match ATTESTED.into_iter().find(|at| found.pointer(at) != expected.pointer(at)) {
             Some(at) => Err(BundleError::Differs(at)),
             None => Ok(Self::from_dsse(signer, dsse)),

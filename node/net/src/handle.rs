@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use protocol::{id::NarHash, internal::secret::Secret, ticket::Ticket};
+use protocol::{id::NarHash, secret::Secret, ticket::Ticket};
 use serde::de::DeserializeOwned;
 
 use crate::{

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use local::internal::records::Records;
+use local::records::Records;
 use protocol::id::GroupId;
 use serde::{Deserialize, Serialize};
 

@@ -12,7 +12,7 @@ use minicbor::{
     encode::{Error as WriteFailed, Write},
 };
 
-use super::secret::Pass;
+use crate::secret::Pass;
 use crate::{
     encode::{self, DecodeError, expect_len, list, refuse},
     id::NarHash,

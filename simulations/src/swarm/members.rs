@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use protocol::name::Name;
-use trust::internal::turns::{Duty, SILENCE_MAX, Tally, Turns, WAIT_MAX};
+use trust::turns::{Duty, SILENCE_MAX, Tally, Turns, WAIT_MAX};
 
 use super::{
     WORK_AT,

@@ -7,8 +7,10 @@ use data_encoding::HEXLOWER;
 use protocol::{
     action::Action,
     id::ActionId,
-    internal::intoto::{self, PROVENANCE_TYPE, STATEMENT_TYPE},
-    intoto::OutputFile,
+    intoto::{
+        OutputFile,
+        parts::{self, PROVENANCE_TYPE, STATEMENT_TYPE},
+    },
     key::AttesterKey,
     name::Name,
     output::Outputs,
@@ -29,7 +31,7 @@ pub fn own_provenance(
     files: &[OutputFile],
     graph: Vec<Value>,
 ) -> Value {
-    let mut statement = intoto::statement(vote, action, files);
+    let mut statement = parts::statement(vote, action, files);
     let inputs = statement.pointer_mut("/predicate/buildDefinition/resolvedDependencies");
     if let Some(Value::Array(inputs)) = inputs {
         inputs.extend(graph);
@@ -112,7 +114,7 @@ impl Accepted {
     fn statement(&self, kind: &str, predicate: &Value) -> Value {
         json!({
             "_type": STATEMENT_TYPE,
-            "subject": intoto::subjects(&self.outputs, &self.files),
+            "subject": parts::subjects(&self.outputs, &self.files),
             "predicateType": kind,
             "predicate": predicate,
         })

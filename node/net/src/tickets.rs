@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, path::Path, time::Duration};
 
-use attest::{group::GroupFile, internal::ties::Ties, key::Keys};
+use attest::{group::GroupFile, key::Keys, ties::Ties};
 use futures::StreamExt as _;
 use libp2p::{Multiaddr, PeerId};
 use protocol::{limits::TICKET_ADDRESSES_MAX, ticket::Ticket};

@@ -8,7 +8,7 @@ use std::{
 };
 
 use protocol::time::Time;
-use replication::internal::peering::{Direction, Origin, Peering, unmentioned};
+use replication::peering::{Direction, Origin, Peering, unmentioned};
 
 use crate::seed::Seed;
 

@@ -1,0 +1,42 @@
+//! Describes the work that a node does for its group.
+
+use node::machine::group::duties::Duties;
+
+use crate::output;
+
+/// Says what a node builds, keeps and pushes for its group.
+pub fn describe(duties: &Duties) -> Vec<String> {
+    let terms = duties.group.terms();
+    let packages = output::count(duties.group.packages(u64::MAX).attributes.len(), "package");
+    let builds = match &duties.member {
+        Some(member) if duties.builds => {
+            format!("{packages} as {member}, at a low priority and within the `watch` settings")
+        }
+        Some(_) => "nothing, because of `attest` or `watch.secondsPerDay`".into(),
+        None => "nothing; to become a member, send an admin the key from `assize key show`".into(),
+    };
+    let size = output::bytes(duties.seed_bytes);
+    let keeps = match duties {
+        Duties { seeds: true, evicts: true, .. } => {
+            format!("the group's archives, and evicts others' builds beyond {size}")
+        }
+        Duties { seeds: false, evicts: true, .. } => "only what you use".into(),
+        Duties { seeds: true, .. } => format!(
+            "the group's archives up to {size}, and deletes nothing until you set `seed.bytes`"
+        ),
+        Duties { seeds: false, .. } => {
+            format!(
+                "only what you use; once it is reachable, also the group's archives up to {size}"
+            )
+        }
+    };
+    let mut lines = vec![
+        format!("group      {}, version {}", terms.name, terms.number),
+        format!("builds     {builds}"),
+        format!("keeps      {keeps}"),
+    ];
+    lines.extend(
+        duties.mirror.iter().map(|place| output::plain(&format!("pushes to  {}", place.display()))),
+    );
+    lines
+}

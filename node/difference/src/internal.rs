@@ -1,5 +1,0 @@
-//! Items that only the other crates of Assize need. Any release may change them.
-
-pub mod component {
-    pub use crate::component::*;
-}
