@@ -11,6 +11,8 @@ const PACKAGES: &str = "../packages";
 /// The built-in sets of earlier releases, each as `HASH.nar.zst`. `order.txt` lists them, oldest first.
 const SETS: &str = "sets";
 
+const COMMIT_DIGITS: usize = 8;
+
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed={PACKAGES}");
     let out = env::var_os("OUT_DIR").expect("Cargo sets the variable");
@@ -25,7 +27,36 @@ fn main() -> io::Result<()> {
     }
     fs::write(out.join("packages.rs"), format!("&[{list}]"))?;
     pack_relocations(out)?;
+
+    let commit = commit().unwrap_or_else(|| "unknown commit".into());
+    println!("cargo::rustc-env=COMPILED_COMMIT={commit}");
     embed_sets(out)
+}
+
+/// Returns the commit for `assize --version`.
+fn commit() -> Option<String> {
+    println!("cargo::rerun-if-env-changed=ASSIZE_COMMIT");
+    if let Ok(commit) = env::var("ASSIZE_COMMIT") {
+        return Some(commit);
+    }
+
+    // Each commit and each checkout extends this log. With a missing file, Cargo would compile the
+    // crate every time.
+    let log = rev_parse(&["--git-path", "logs/HEAD"])?;
+    if Path::new(&log).exists() {
+        println!("cargo::rerun-if-changed={log}");
+    }
+    Some(rev_parse(&["HEAD"])?.get(..COMMIT_DIGITS)?.into())
+}
+
+fn rev_parse(arguments: &[&str]) -> Option<String> {
+    // An unpacked source may lie inside another repository, which Git must not find.
+    let output = Command::new("git")
+        .args(["--git-dir=../.git", "rev-parse"])
+        .args(arguments)
+        .output()
+        .ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().into())
 }
 
 /// Each start reads all relocations, of which unoptimized crates have many. Only a newer linker and

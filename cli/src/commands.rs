@@ -78,7 +78,7 @@ const EXAMPLES: &str = examples!("assize demo", "assize build lua");
 #[derive(clap::Parser, Debug)]
 #[command(
     name = "assize",
-    version,
+    version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("COMPILED_COMMIT"), ")"),
     after_help = EXAMPLES,
     after_long_help = format!("{}\n\n{EXAMPLES}", exit::CODES_HELP),
     max_term_width = 100,

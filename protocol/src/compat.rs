@@ -4,7 +4,7 @@ use minicbor::{Decoder, decode::Error as Malformed};
 
 use crate::{encode::list, id::NarHash, limits, name::Name, recipe::Abi};
 
-/// The topic on which release `9ad8e62` publishes rebuild requests.
+/// The topic on which release 0.1.0 publishes rebuild requests.
 pub const WISH_TOPIC: &str = "/assize/wish/1";
 
 /// An input's name, its hash, and whether it is a source.

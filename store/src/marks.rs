@@ -1,5 +1,5 @@
 //! Files that are named by an id. NTFS would take `nar:…` for a hidden stream of the file `nar`, so
-//! the name is `nar-…`. Release `a195a45` writes colons even into a migrated store, and those count too.
+//! the name is `nar-…`. Release 0.2.0 writes colons even into a migrated store, and those count too.
 
 use std::{
     ffi::OsStr,

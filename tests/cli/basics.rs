@@ -854,3 +854,14 @@ fn archives_equal_those_of_nix() {
         .expect("bash runs");
     assert!(compared.status.success(), "{}", String::from_utf8_lossy(&compared.stdout));
 }
+
+#[test]
+fn version_has_the_number_and_the_commit() {
+    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
+    let head = sandbox.script(&format!("git -C {:?} rev-parse HEAD", tests::repository()));
+    let commit = option_env!("ASSIZE_COMMIT").unwrap_or(&head[..8]);
+    assert_eq!(
+        sandbox.ok(["--version"]),
+        format!("assize {} ({commit})\n", env!("CARGO_PKG_VERSION"))
+    );
+}

@@ -1,6 +1,6 @@
 //! Names of earlier releases.
 
-/// The name of the policy field `executionProof` in release `9ad8e62`.
+/// The name of the policy field `executionProof` in release 0.1.0.
 pub(crate) const WITNESS: &str = "witness";
 
 /// Returns the current name of a policy field.

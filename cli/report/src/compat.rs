@@ -17,7 +17,7 @@ const PROOF: (&str, &str) = ("executionProof", "witness");
 const INVALIDATION: (&str, &str) = ("invalidatedBy", "against");
 const SOURCE: (&str, &str) = ("source", "because");
 
-/// Adds the fields of release `9ad8e62` to the data of an envelope.
+/// Adds the fields of release 0.1.0 to the data of an envelope.
 pub fn add_fields(kind: &str, data: &mut Value) {
     match kind {
         "why" => at(data, "verdict", verdict),

@@ -8,6 +8,7 @@ use node::{
     mirror::{Fault, invitation::Invitation},
 };
 use protocol::{key::AttesterKey, name::Name, plain::escape_line, secret::Secret};
+use semver::Version;
 use serde::Serialize;
 use serde_json::{Value, json};
 use trust::{
@@ -260,10 +261,16 @@ pub fn warnings(standing: &Standing) -> Vec<String> {
     if now + EXPIRY_WARNING > terms.expires {
         lines.push(format!("the group's document expires on {}", Day::from_time(terms.expires)));
     }
-    if terms.assize.as_str() != env!("CARGO_PKG_VERSION") {
+    if !is_supported(terms.assize.as_str()) {
         lines.push(format!("the group builds with another version of Assize, {}", terms.assize));
     }
     lines
+}
+
+/// Returns `true` for this release and for earlier ones, whose sets keep giving the same bytes.
+fn is_supported(version: &str) -> bool {
+    let own = Version::parse(env!("CARGO_PKG_VERSION")).expect("Cargo has checked the version");
+    Version::parse(version).is_ok_and(|version| version <= own)
 }
 
 /// Returns each mirror with its fault, if the mirrors were asked.
@@ -349,4 +356,13 @@ pub fn to_json_with(standing: &Standing, link: &Invitation) -> Value {
     let mut json = to_json(standing);
     json["link"] = link.to_string().into();
     json
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_a_later_or_unknown_version_is_unsupported() {
+        let versions = ["0.1.0", env!("CARGO_PKG_VERSION"), "100.0.0", "other"];
+        assert_eq!(versions.map(super::is_supported), [true, true, false, false]);
+    }
 }

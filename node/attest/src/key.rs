@@ -147,7 +147,7 @@ impl Keys {
         self.replace_key(self.read_doubt()?, || write(&self.path(), &text))
     }
 
-    /// Stores the attester's key in a form that release `9ad8e62` cannot read. That release skips a
+    /// Stores the attester's key in a form that release 0.1.0 cannot read. That release skips a
     /// release statement in its own feed, and would sign the same entry again.
     pub fn use_openssh_form(&self) -> Result<(), KeyFileError> {
         let _lock = self.lock()?;

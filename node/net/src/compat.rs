@@ -1,4 +1,4 @@
-//! Routes, metrics and JSON fields of release `9ad8e62`.
+//! Routes, metrics and JSON fields of release 0.1.0.
 
 use serde_json::Value;
 

@@ -366,7 +366,7 @@ impl Profile {
 
     /// Makes a generation the current one, and puts its launchers on the `PATH`.
     fn switch(&self, number: u32) -> Result<(), ProfileError> {
-        // The launchers of release `a195a45` do not follow a store that has moved. They work otherwise,
+        // The launchers of release 0.2.0 do not follow a store that has moved. They work otherwise,
         // so a full disk need not stop a rollback.
         let programs = self.read(&number.to_string())?.programs;
         let directory = self.directory.join(number.to_string());

@@ -1,4 +1,4 @@
-//! Migrates a store of release `9ad8e62`, in which all builds were public and a key needed no
+//! Migrates a store of release 0.1.0, in which all builds were public and a key needed no
 //! confirmation. Each step can be interrupted, repeated and run concurrently.
 
 use std::path::Path;
@@ -32,7 +32,7 @@ impl Migration {
         Layout::read(home).map(Self)
     }
 
-    /// Returns `true` if release `9ad8e62` was the last to open the store.
+    /// Returns `true` if release 0.1.0 was the last to open the store.
     pub fn was_public(&self) -> bool {
         self.0 == Layout::Public
     }
@@ -46,11 +46,11 @@ impl Migration {
         }
         let keys = Keys::new(store.home());
         let was_public = self.was_public();
-        // Once release `a195a45` has doubted the key, the doubt stays.
+        // Once release 0.2.0 has doubted the key, the doubt stays.
         if was_public {
             keys.confirm_unrecorded()?;
         }
-        // If release `a195a45` has opened the store since, only the actions show their age.
+        // If release 0.2.0 has opened the store since, only the actions show their age.
         let mut has_old_builds = false;
         let mut fetches = Vec::new();
         for key in keys.attesters()? {
@@ -83,7 +83,7 @@ impl Migration {
     }
 }
 
-/// Keeps release `9ad8e62` from using the store's key, if the key has published a release.
+/// Keeps release 0.1.0 from using the store's key, if the key has published a release.
 pub fn guard_key(store: &Store) -> Result<(), MigrationError> {
     let keys = Keys::new(store.home());
     for signed in keys.attester()?.iter().flat_map(|key| store.statements(key, 0)) {

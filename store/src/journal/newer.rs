@@ -1,7 +1,7 @@
 //! Protects the records that a newer version has written.
 //!
 //! While the journal has such records, it also has a *guard*: a directory that is named like a
-//! segment. Releases `9ad8e62` and `a195a45` fail to read it, and stop before they change the
+//! segment. Releases 0.1.0 and 0.2.0 fail to read it, and stop before they change the
 //! journal. They would otherwise skip an entry of their own feed, and sign its number again.
 //!
 //! The guard contains a copy of each record that cannot be decoded. The index knows nothing about

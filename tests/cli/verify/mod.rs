@@ -158,7 +158,7 @@ fn recipe_is_offered_on_a_terminal_and_named_elsewhere() {
     sandbox.fails(&["build", "--builtin", "rust.rustc"], 1, &["assize bootstrap rust", "an hour"]);
     let asked = sandbox.shell("echo n | script -qec 'assize build --builtin rust.rustc' /dev/null");
     assert!(asked.code == 1 && asked.out.contains("Assize can make it now"), "{asked:?}");
-    // The compiler of release `cb79dd13` has a recipe of its own.
+    // The compiler of release 0.3.0 has a recipe of its own.
     let old = "nar:n6ysg2sbvbw5j6xxtqknb657v2ahby7ajuelcwg5dwzjg2gj5eza";
     assert_ne!(
         sandbox.ok(["bootstrap", "--dry-run", old]),

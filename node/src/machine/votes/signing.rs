@@ -218,7 +218,7 @@ fn first_line(text: &[u8]) -> &[u8] {
 pub fn decrypt_key(key: KeyFile, file: &[u8]) -> Result<KeyFile, attest::key::KeyFileError> {
     let line = passphrase_line(file);
     match key.clone().decrypt(&line) {
-        // To release `a195a45`, a byte order mark was a part of the passphrase.
+        // To release 0.2.0, a byte order mark was a part of the passphrase.
         Err(_) if line != first_line(file) => key.decrypt(first_line(file)),
         result => result,
     }
