@@ -209,6 +209,7 @@ impl Cli {
         let json = self.json;
         let context = crate::context::create(self.home, json, self.quiet);
         let result = context.and_then(|context| {
+            crate::diagnostics::start(json)?;
             let call = with_terms(&context.call(), &self.command, matches);
             let context = context.with_call(call).with_hints(hints.clone());
             check_layout(&self.command, &context)?;

@@ -15,6 +15,7 @@ mod build_shell;
 mod commands;
 mod confirm;
 mod context;
+mod diagnostics;
 mod evidence_file;
 mod installation;
 mod launch;

@@ -43,6 +43,7 @@ use protocol::{
 };
 use store::{Fact, LookupError, Realisation, Store, failed};
 use tokio::{sync::Semaphore, task::JoinSet};
+use tracing::debug;
 use trust::verdict::Verdict;
 
 use crate::{
@@ -490,6 +491,7 @@ impl Realiser {
             let id = task.derivation;
             let fetches = task.substitute.is_some() || matches!(task.action, Action::Fetch(_));
             let (name, action) = (derivation.name(), task.action.id());
+            debug!(%name, %action, is_download = fetches, "beginning a step");
             observer.on_event(&id, Event::Began { name, action, fetches });
             let lock = match claim(builder.store(), &options, &task, name, &*observer).await {
                 ControlFlow::Continue(lock) => lock,
@@ -538,16 +540,15 @@ impl Realiser {
             if fetches && result.is_ok() {
                 result = placement.at_builders().await.and(result);
             }
+            debug!(%name, is_ok = result.is_ok(), took = ?begun.elapsed(), "a step has ended");
             if result.is_err() {
                 failed::mark(builder.store(), &task.action);
             }
-            observer.on_event(
-                &id,
-                match &result {
-                    Ok(_) => Event::Ended(begun.elapsed()),
-                    Err(error) => Event::Failed(error),
-                },
-            );
+            let event = match &result {
+                Ok(_) => Event::Ended(begun.elapsed()),
+                Err(error) => Event::Failed(error),
+            };
+            observer.on_event(&id, event);
             (task, result)
         }
     }

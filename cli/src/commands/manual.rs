@@ -82,6 +82,7 @@ const GLOBAL_OPTIONS: &str =
 const ENVIRONMENT: &str = "\
 ASSIZE_HOME              directory of the store, unless --home is given
 ASSIZE_CACHE             directory of the cache, which all stores share
+ASSIZE_LOG               level of the diagnostics, such as `debug`
 ASSIZE_LOGINS            logins of private mirrors, as lines of the form `URL SECRET`
 ASSIZE_NO_FALLBACK       if set, no public archive is asked for a file that has vanished
 ASSIZE_PASSPHRASE_FILE   file with the passphrase of an encrypted key

@@ -145,6 +145,7 @@ impl Run {
         let (commands, received) = mpsc::channel(COMMAND_CAPACITY);
         let file = self.log.as_deref().map(LogFile::open).transpose()?;
         let log = Arc::new(Mutex::new(Log { json: context.json, quiet: context.quiet, file }));
+        crate::diagnostics::redirect(&log);
         let client = || NodeClient::InProcess(commands.clone());
         let builder = context.call().builder_for_peers(&store, client(), event_writer(&log))?;
         let watch = match self.watch {

@@ -29,6 +29,7 @@ use report::{
 use serde_json::json;
 use store::Store;
 use tokio::{sync::watch, task::JoinSet, time::timeout};
+use tracing::{debug, info};
 use trust::turns::Duty;
 
 use super::alerts;
@@ -217,6 +218,7 @@ impl Shared {
     fn seed(&self, seeder: &mut Seeder) -> Step {
         let seeded = seeder.step(&self.context.call(), &self.store)?;
         let Some(Seeded { downloaded, evicted, left_out }) = seeded else { return Ok(Pace::Idle) };
+        debug!(downloaded, evicted, left_out, "compared the store with the group's packages");
         if evicted > 0 {
             self.background
                 .write("evicted", &format!("evicted {}", output::count(evicted, "archive")));
@@ -234,6 +236,7 @@ impl Shared {
         };
         let revision = Some(pushing::revision(&self.context.machine, &self.store)?);
         if *pushed != revision {
+            info!("pushing to the mirror");
             Push::to(place).write(&self.context)?;
             *pushed = revision;
             // Each push rewrites whole feeds, and a bucket charges for that.

@@ -9,6 +9,7 @@ use std::{
 };
 
 use fetch::FetchError;
+use tracing::debug;
 
 use super::{Fault, Mirrors, Problem, TIMEOUT, lock};
 use crate::{Address, HEADS, read_limited};
@@ -102,6 +103,7 @@ impl Mirrors {
         pace: Pace,
     ) -> Result<Opened, Problem> {
         let url = mirror.join(path);
+        debug!(host = url.host_str(), path, "requesting a file");
         let missing = || Problem::Missing(path.into());
         if let Some(copy) = url.to_file_path().ok().filter(|_| url.scheme() == "file") {
             return Ok(Opened {

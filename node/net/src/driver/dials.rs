@@ -13,6 +13,7 @@ use libp2p::{
 };
 use protocol::{id::GroupId, limits::TICKET_ADDRESSES_MAX};
 use replication::peering::{Origin, Peering};
+use tracing::debug;
 
 use super::Driver;
 use crate::{
@@ -179,6 +180,7 @@ impl Driver {
 
     /// Dials a node even if its addresses are private. Returns `false` if that has failed at once.
     pub(super) fn dial(&mut self, node: PeerId, addresses: Vec<Multiaddr>) -> bool {
+        debug!(peer = %node, ?addresses, "dialling");
         self.swarm.behaviour().gate.allow(node, &addresses);
         let dialled = self.swarm.dial(DialOpts::peer_id(node).addresses(addresses).build());
         matches!(dialled, Ok(()) | Err(DialError::DialPeerConditionFalse(_)))

@@ -17,6 +17,7 @@ use replication::{
     peering::unmentioned,
     signals::Signal,
 };
+use tracing::debug;
 
 use super::{Driver, Event, dials::Sighting, group};
 use crate::{
@@ -216,6 +217,7 @@ impl Driver {
         conversation.version = version;
         conversation.heads = Some(heads);
         conversation.heard_at = Some(Instant::now());
+        debug!(%peer, version, is_in_group = self.is_fellow(&peer), "received a greeting");
         self.remember_peer(peer);
         self.learn_servers(peer, nodes);
         if has_new_pass {

@@ -14,6 +14,7 @@ use tokio::{
     sync::{mpsc, oneshot},
     time::timeout,
 };
+use tracing::{debug, trace};
 
 use super::{Driver, Event, STREAM_TIMEOUT, own_feed::Report};
 use crate::{frame, node_id};
@@ -56,11 +57,13 @@ impl Driver {
         reply: oneshot::Sender<Response>,
     ) {
         let Some(node) = node_id::from_peer_id(&peer) else { return };
+        trace!(%peer, ?request, "received a request");
         self.metrics.request_received();
         match request {
             // A peer that connects right after a build must learn about that build's statement.
             Request::Heads { .. } => self.read_changed_feeds(),
             Request::Have { .. } if !self.uploads_to(&peer) => {
+                debug!(%peer, "this peer may not download from this node");
                 return drop(reply.send(Response::Have(Vec::new())));
             }
             Request::Action { .. } | Request::Log { .. } if !self.is_reader(&peer) => {
@@ -98,6 +101,7 @@ impl Driver {
 
     pub(super) fn send_request(&mut self, node: NodeId, request_id: u64, request: Request) {
         let Some(peer) = node_id::to_peer_id(&node) else { return };
+        trace!(%peer, ?request, "sending a request");
         let exchange = round_trip(
             self.open(peer, crate::QUERY),
             request.to_bytes(),

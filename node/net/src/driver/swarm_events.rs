@@ -8,6 +8,7 @@ use libp2p::{
 };
 use protocol::{message::Gossip, rebuild_request::UnverifiedRebuildRequest};
 use replication::Input;
+use tracing::{debug, info};
 
 use super::{Driver, NodeEvent};
 use crate::{BehaviourEvent, addresses::is_relayed, node_id, streams::Incoming};
@@ -37,6 +38,7 @@ impl Driver {
                 self.on_opened(peer_id, connection_id, endpoint)
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
+                debug!(peer = %peer_id, ?cause, "a connection has closed");
                 let was_idle = matches!(cause, Some(ConnectionError::KeepAliveTimeout));
                 self.on_closed(peer_id, connection_id, !was_idle);
             }
@@ -45,6 +47,7 @@ impl Driver {
             SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, .. }
                 if !matches!(error, DialError::DialPeerConditionFalse(_)) =>
             {
+                info!(%peer, %error, "cannot connect");
                 self.dials.peering.dial_failed(&peer, self.now());
                 self.notify_sync_waiters();
             }
@@ -83,6 +86,7 @@ impl Driver {
                 info,
             }) => self.on_identified(peer_id, connection_id, info),
             BehaviourEvent::Reach(test) => {
+                debug!(address = %test.tested_addr, result = ?test.result, "a peer has tested an address");
                 self.reach.tested(&test.tested_addr, test.result.is_ok())
             }
             BehaviourEvent::Mdns(mdns::Event::Discovered(found)) => {

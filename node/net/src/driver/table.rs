@@ -14,6 +14,7 @@ use libp2p::{
 use protocol::{id::NarHash, statement::Body};
 use replication::Input;
 use store::LookupError;
+use tracing::{debug, trace};
 
 use super::{Driver, Reachable, kept::serves};
 
@@ -137,6 +138,7 @@ impl Driver {
             let key = self.table_key(&nar);
             let is_offered = serves(&self.store, &nar) || self.downloads.file(&nar).is_some();
             if is_offered && self.swarm.behaviour_mut().kad.start_providing(key.clone()).is_ok() {
+                trace!(%nar, "announcing an archive");
                 self.table.announced.insert(nar, key);
             } else {
                 self.table.provided.retain(|other| *other != nar);
@@ -153,6 +155,7 @@ impl Driver {
 
     /// Searches the DHT for providers of an archive.
     pub(super) fn search(&mut self, nar: NarHash) {
+        debug!(%nar, "searching for providers");
         let key = self.table_key(&nar);
         let query = self.swarm.behaviour_mut().kad.get_providers(key);
         self.table.searches.insert(query, Search { nar, dialled: HashSet::new() });
@@ -193,6 +196,7 @@ impl Driver {
             providers.into_iter().filter(|peer| *peer != own && !self.connected.contains_key(peer))
         {
             if dialled.len() < PROVIDER_DIALS_MAX && dialled.insert(peer) {
+                debug!(%nar, %peer, "found a provider");
                 self.downloads.provider_found(nar, peer);
                 // No addresses are needed here, because the DHT supplies them while the
                 // search is running.

@@ -1,6 +1,7 @@
 //! Dispatches the events that tasks send to the event loop.
 
 use replication::{IngestResult, Input};
+use tracing::debug;
 
 use super::{
     Driver, Event, LostFeed, NodeEvent,
@@ -32,6 +33,7 @@ impl Driver {
             Event::FeedsMoved { result } => self.on_feeds_moved(result),
             Event::PartialOpened { nar, size, result } => self.on_partial_opened(nar, size, result),
             Event::PieceFinished { task, nar, result } => {
+                debug!(%nar, ?result, "a request for a piece has ended");
                 self.metrics.piece(result);
                 self.downloads.task_ended(task, &nar, result);
                 self.input(Input::PieceFinished { task, result });
@@ -54,6 +56,9 @@ impl Driver {
             self.warn(&warning);
             Ingested::default()
         });
+        for head in &heads {
+            debug!(key = %head.attester, entries = head.len, "received statements");
+        }
         for result in &results {
             self.metrics.ingested(result);
             if let IngestResult::Equivocation(proof) = result {

@@ -11,6 +11,7 @@ use tokio::{
     sync::{oneshot, watch},
     task::spawn_blocking,
 };
+use tracing::debug;
 
 use super::{
     DownloadState, Driver, Event, NodeEvent, STREAM_TIMEOUT,
@@ -201,6 +202,7 @@ impl Driver {
         tokio::spawn(async move {
             let upload = async {
                 let request = uploads::read_request(&mut stream).await?;
+                debug!(%peer, nar = %request.nar, piece = request.piece, "a peer requests a piece");
                 let partial =
                     requests::ask(&events, |reply| Event::FindPartial { nar: request.nar, reply })
                         .await?;

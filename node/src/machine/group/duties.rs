@@ -20,6 +20,7 @@ use std::{
 use net::driver::Reachable;
 use protocol::name::Name;
 use store::Store;
+use tracing::debug;
 use trust::group::Document;
 
 pub use self::{
@@ -110,6 +111,7 @@ impl Follower {
         }
         *self =
             Self { asked_at: Some(Instant::now()), announcements, was_false_alarm: is_announced };
+        debug!(is_announced, "asking for a new version of the group");
         call.contact_sources(store, Timeouts::Short)?;
         self.was_false_alarm &= call.machine.group()? == Some(before);
         Ok(())

@@ -6,6 +6,7 @@ use std::{
 };
 
 use store::{LookupError, Store};
+use tracing::{debug, info};
 use trust::{
     resolve::{NodeState, OutputSource},
     turns::{Duty, WAIT_MAX},
@@ -67,6 +68,7 @@ impl Worker {
         let budget = call.machine.config()?.watch;
         let schedule = self.schedule.get_or_insert_with(|| Schedule::new(&budget));
         if !schedule.may_begin() {
+            debug!("the `watch` settings allow no build now");
             return Ok(None);
         }
         group.check_expiry(attest::now())?;
@@ -123,11 +125,13 @@ impl Round {
         if turn.duty == Duty::Reserve
             && self.waits_since.get_or_insert_with(Instant::now).elapsed() < WAIT_MAX
         {
+            debug!(packages = self.agenda.jobs.len(), "leaving the remaining packages to others");
             return Ok(None);
         }
         check_ready(builder, store)?;
         let job = self.agenda.jobs.remove(turn.index);
         let attribute = job.attribute.clone();
+        info!(package = attribute, duty = ?turn.duty, "building for the group");
         let result = builder.build_attribute(store, job.root.clone(), &attribute);
         if result.is_err() {
             if self.failed.is_empty() {
