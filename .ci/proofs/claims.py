@@ -31,6 +31,7 @@ class Claim:
     kits: list[str] = field(default_factory=list)
     needs: list[str] = field(default_factory=list)
     inputs: list[str] = field(default_factory=list)
+    paths: list[str] = field(default_factory=list)
     # For a package, the directory of the store in which it is built.
     store: str = ""
     # For a twin, the name of its row in `tasks.toml`.

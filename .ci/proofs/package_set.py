@@ -48,6 +48,14 @@ class Store:
         """Builds only what the evaluation reads."""
         return hash_derivations(self.assize("build", "--all", "--dry-run", name))
 
+    def has_built(self, name: str) -> bool:
+        """Builds nothing. An output that the store has only downloaded does not count."""
+        try:
+            self.assize("fetch", "--offline", "--policy", "local-only", name)
+        except Failure:
+            return False
+        return True
+
     def build(self, name: str) -> tuple[str, str, float]:
         """Builds a package with its check. Returns the hashes of its inputs and of its output, and the CPU time."""
         outputs = self.assize("build", "--all", name)

@@ -6,6 +6,7 @@ command continues the work. docs/contributing/proofs.md has the rules.
 
 import argparse
 import datetime
+import hashlib
 import math
 import subprocess
 import sys
@@ -15,13 +16,14 @@ import time
 from dataclasses import replace
 from enum import StrEnum
 from fnmatch import fnmatchcase
+from itertools import zip_longest
 from pathlib import Path
 
 import package_set
 import process
 import table
 from attempt import Tally, provide_assize
-from claims import CACHE, ROOT, Claim, Claims, Failure
+from claims import CACHE, ROOT, TWINS, Claim, Claims, Failure
 from package_set import Store
 from table import EMPTY, Row
 
@@ -102,18 +104,31 @@ class Prover:
         own = row.seconds if row and row.has_succeeded else math.inf if estimate is None else estimate
         return own + sum(self.cost(need, may_estimate) for need in self.claims[name].needs)
 
-    def in_order(self, names: list[str]) -> list[str]:
-        """Puts the groups of tests first. In both parts, the claims that are due precede the oldest."""
-        commits = git("rev-list", "HEAD").split()
-        ages = {commit[:COMMIT_DIGITS]: age for age, commit in enumerate(commits)}
+    def is_concerned(self, claim: Claim, base: str) -> bool:
+        """Returns whether the changes since the commit `base` may have broken a claim."""
+        paths = claim.paths + claim.inputs
+        # The key of a package is more exact than any list of its files.
+        if (claim.store or claim.twin) and self.states[claim.name] == State.CHANGED:
+            paths = ["packages", TWINS] if claim.twin else ["packages"]
+        return bool(paths and git("diff", "--name-only", base, "--", *paths))
 
-        def last_success(name: str) -> tuple[str, int]:
-            # Many proofs share a date, so the older commit decides among them.
-            return self.rows[name].date, -ages.get(self.rows[name].commit, len(commits))
+    def in_turn(self, names: list[str], base: str) -> list[str]:
+        """Puts the failed and the concerned claims first.
 
-        due = [name for name in names if self.states[name] in DUE]
-        oldest = sorted((name for name in names if name not in due), key=last_success)
-        return sorted(due + oldest, key=lambda name: not self.claims[name].group)
+        CI commits no table, so the dates in it would select the same claims each time. The commit's hash shuffles
+        them instead.
+        """
+        head = git("rev-parse", "HEAD")
+        shuffled = sorted(names, key=lambda name: hashlib.sha256(f"{head}{name}".encode()).digest())
+
+        # The few groups of tests would otherwise drown among hundreds of packages.
+        groups = [name for name in shuffled if self.claims[name].group]
+        others = [name for name in shuffled if name not in groups]
+        turns = [name for pair in zip_longest(groups, others) for name in pair if name]
+
+        failed = [name for name in turns if self.states[name] == State.FAILED]
+        concerned = [name for name in turns if self.is_concerned(self.claims[name], base)]
+        return list(dict.fromkeys(failed + concerned + turns))
 
     def prove(self, name: str, from_scratch: bool = False) -> bool:
         """A needed claim runs even if it is fresh, because this machine may lack its results."""
@@ -131,6 +146,18 @@ class Prover:
             print(f"error: {name} is not proved: {failure}", flush=True)
             self.attempted[name] = False
         return self.attempted[name]
+
+    def record_built(self, names: list[str], home: Path) -> bool:
+        """Proves the packages that another run has built in the store `home`, which therefore has their compilers."""
+        built = []
+        for name in names:
+            if self.claims[name].store and Store(home, home, self.deadline).has_built(name):
+                self.claims[name] = replace(self.claims[name], store=str(home), needs=[])
+                built.append(name)
+
+        print(f"the store has built {len(built)} of {len(names)} claims", flush=True)
+        results = [self.prove(name) for name in built]
+        return all(results)
 
     def attempt(self, claim: Claim, from_scratch: bool) -> Row:
         """Records a success. Records a failure too, unless the claim has a key that differs from its row's."""
@@ -199,10 +226,19 @@ def parse_options() -> argparse.Namespace:
                         help="a claim, or a pattern like 'go/*'; it runs unless it is fresh")
     parser.add_argument("--list", action="store_true", help="only list the claims that need a proof")
     parser.add_argument("--again", action="store_true", help="also repeat all others, and packages in an empty store")
+    parser.add_argument("--since", metavar="COMMIT",
+                        help="like --again, but begin with the claims that the changes since this commit concern")
+    parser.add_argument("--except", dest="excepted", action="append", default=[], metavar="NAME",
+                        help="leave out a claim, or a pattern")
+    parser.add_argument("--from-store", type=Path, metavar="STORE",
+                        help="check and record the packages that this store has already built")
     parser.add_argument("--for", dest="budget", type=float, metavar="SECONDS",
                         help="begin only proofs whose recorded cost fits")
     parser.add_argument("--timeout", type=float, metavar="SECONDS", help="fail if a proof still runs after this time")
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.from_store and (options.list or options.since or options.budget is not None):
+        parser.error("--from-store cannot be combined with --list, --since or --for")
+    return options
 
 
 def main(work: Path) -> bool:
@@ -214,14 +250,21 @@ def main(work: Path) -> bool:
     claims = prover.claims
     if unknown := [pattern for pattern in options.names if not any(fnmatchcase(name, pattern) for name in claims)]:
         raise Failure(f"no claim matches `{unknown[0]}`\nhint: tests/proofs.toml has the names, apart from packages")
-    names = [name for name in claims if matches(name, options.names or ["*"])]
+    names = [name for name in claims if matches(name, options.names or ["*"]) and not matches(name, options.excepted)]
+    if options.from_store:
+        return prover.record_built(names, options.from_store.resolve())
+
     names.sort(key=lambda name: prover.cost(name, may_estimate=True))
     limit = time.monotonic() + EVALUATION_SECONDS if options.list or options.budget is not None else deadline
     states = {name: prover.state(name, limit) for name in names}
 
     # Nothing shows whether a claim without a key still holds, so its name is reason enough to repeat it.
     wanted = list(State) if options.again else [*DUE, State.PASSED] if options.names else DUE
-    for name in [] if options.list else prover.in_order([name for name in names if states[name] in wanted]):
+    chosen = [name for name in names if states[name] in wanted]
+    if options.since:
+        chosen = prover.in_turn(names, options.since)
+
+    for name in [] if options.list else chosen:
         if options.budget is None or time.monotonic() + prover.cost(name) <= start + options.budget:
             prover.prove(name, from_scratch=states[name] in (State.FRESH, State.FAILED))
             if deadline and time.monotonic() > deadline:

@@ -5,7 +5,9 @@ import os
 from dataclasses import astuple, dataclass
 from pathlib import Path
 
-HEADER = "# `.ci/prove` writes this table. docs/contributing/proofs.md describes it."
+HEADER = """\
+# `.ci/prove` writes this table. docs/contributing/proofs.md describes it.
+# `ok` holds for the commit in its row, not for later ones. `.ci/prove --list` names the rows that are outdated."""
 COLUMNS = ("# name", "result", "date", "commit", "seconds", "key", "output")
 # A person writes these lines, as `# why PATTERN...: REASON`.
 REASON = "# why "

@@ -3,12 +3,13 @@
 usage: whole_set.py [PACKAGE]...
 
 The member's node is killed once on the way. Its store and its figures stay in $ASSIZE_TESTS/member, so the next run
-continues both.
+continues both. The packages that the member has built are recorded in tests/proved.txt, even if others fail.
 """
 
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -135,6 +136,14 @@ def hand_over(member, seed, packages):
     seed.report(time.monotonic() - begun)
 
 
+def record(member, only):
+    """Stops the member, and renews its packages' rows, so that nobody has to build them again for the table."""
+    member.stop()
+    done = subprocess.run([PACKAGES.parent / ".ci/prove", "--from-store", member.home, *only],
+                          env=os.environ | {"ASSIZE": shutil.which("assize")}, check=False)
+    return done.returncode == 0
+
+
 def install(user, seed, packages):
     """Returns the names of the libraries and the data, which are only downloaded."""
     others, failures = [], []
@@ -171,8 +180,13 @@ def main(work, stack, only):
     packages = json.loads(member.run("--json", "group", "show"))["data"]["document"]["packages"][0]["attributes"]
     member.start()
     seed.run("join", link, "--yes")
-    hand_over(member, seed, packages)
-    member.stop()
+    try:
+        hand_over(member, seed, packages)
+    except AssertionError:
+        record(member, only)
+        raise
+    is_recorded = record(member, only)
+
     begun = time.monotonic()
     user.run("join", link, "--yes")
     others = install(user, seed, packages)
@@ -181,6 +195,7 @@ def main(work, stack, only):
         assert json.loads(machine.run("--json", "store", "ls"))["data"] == [], f"the {machine.name} has built something"
     print(f"installed {len(packages) - len(others)} programs, and downloaded:", *others)
     print(f"the seed has then needed {seed.total}")
+    assert is_recorded, "a package has failed its proof"
 
 
 signal.signal(signal.SIGTERM, signal.default_int_handler)

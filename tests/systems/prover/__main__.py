@@ -13,7 +13,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.append(str(ROOT / ".ci/proofs"))
 import rust_tests  # noqa: E402
-from claims import Claim, Failure  # noqa: E402
+from claims import Claim, Claims, Failure  # noqa: E402
 
 CLAIMS = """
 twins = {}
@@ -22,7 +22,7 @@ proofs."x/small" = { run = "echo small >>../log; bash ../small", inputs = ["a"] 
 proofs."x/large" = { run = "echo large >>../log; bash ../large", inputs = ["b"], needs = ["x/small"] }
 proofs."x/group" = { run = "echo group >>../log", group = true }
 proofs."x/other-group" = { run = "echo other-group >>../log", group = true }
-proofs."x/plain" = { run = "echo plain >>../log; bash ../plain" }
+proofs."x/plain" = { run = "echo plain >>../log; bash ../plain", paths = ["c"] }
 """
 TASKS = "tests/packages/twins/tasks.toml"
 SUITES = "tests/packages/twins/suites.toml"
@@ -153,31 +153,42 @@ class Prove(unittest.TestCase):
             self.write({"a": text})
             self.assertIn("changed (1)", self.prove("x/small", "--list"))
 
-    def test_budget_takes_groups_then_changed_then_oldest_proofs_that_fit(self):
+    def test_budget_takes_only_proofs_that_fit(self):
         self.assertIn("never proved (5)", self.prove("x/*", "--for", "600"))
         self.assertEqual(self.ran, [])
         self.prove("x/*")
-        self.write({"a": "new"})
-        self.edit("x/other-group", date="2002-01-01")
-        self.edit("x/large", date="2001-01-01")
-        self.edit("x/plain", date="2000-01-01")
-        self.prove("x/*", "--again", "--for", "600")
-        self.assertEqual(self.ran, ["other-group", "group", "small", "plain", "large"])
         # The cost of a claim includes the claims that it needs, and a quick run does not lower it.
         self.edit("x/small", seconds="700")
         self.edit("x/other-group", seconds="700")
         self.edit("x/group", seconds="500")
         self.write({"b": "new"})
         self.assertIn("changed (1): x/large", self.prove("x/*", "--again", "--for", "600"))
-        self.assertEqual((self.ran, self.rows()["x/group"]["seconds"]), (["group", "plain"], "500"))
+        self.assertEqual((self.ran, self.rows()["x/group"]["seconds"]), (["plain", "group"], "500"))
 
-    def test_older_commit_goes_first_on_the_same_day(self):
-        self.prove("x/*group")
-        for newer, older in [("group", "other-group"), ("other-group", "group")]:
-            subprocess.run(COMMIT, shell=True, cwd=self.root, check=True)
-            self.prove(f"x/{newer}")
-            self.prove("x/*group")
-            self.assertEqual(self.ran, [older, newer])
+    def test_changed_paths_go_first_and_each_commit_shuffles_the_rest(self):
+        subprocess.run(f"git add a b && {COMMIT}", shell=True, cwd=self.root, check=True)
+        orders = set()
+        for number in range(40):
+            self.write({"c": str(number)})
+            subprocess.run(f"git add c && {COMMIT}", shell=True, cwd=self.root, check=True)
+            self.prove("x/*", "--since", "HEAD~", "--except", "x/large")
+            self.assertCountEqual(self.ran, ["plain", "group", "other-group", "small"])
+            orders.add(" ".join(self.ran[:2]))
+            if len(orders) > 1:
+                break
+        self.assertEqual(orders, {"plain group", "plain other-group"})
+
+        self.write({"a": "new"})
+        self.prove("x/*", "--since", "HEAD", "--except", "x/large")
+        self.assertRegex(" ".join(self.ran), "^small (other-)?group ")
+
+    def test_package_from_another_store_is_recorded_and_no_other_is_built(self):
+        member = self.top / "member"
+        subprocess.run(["assize", "--home", member, "build", "-f", "packages", "one"], cwd=self.root,
+                       env=self.env | {"XDG_CONFIG_HOME": str(self.top)}, capture_output=True, check=True)
+        self.prove("--from-store", member)
+        self.assertEqual((list(self.rows()), self.ran), (["one"], []))
+        self.assertIn("1 are fresh", self.prove("--list"))
 
     def test_overrun_and_interruption_fail_and_end_the_command(self):
         self.write({"../large": "exec 9>../lock; flock 9; touch ../began; sleep 600 & wait"})
@@ -195,6 +206,10 @@ class Prove(unittest.TestCase):
 
 
 class Tiers(unittest.TestCase):
+    def test_each_path_of_a_claim_exists(self):
+        paths = [path for claim in Claims().written for path in claim.paths]
+        subprocess.run(["git", "ls-files", "--error-unmatch", *paths], cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
+
     def test_each_test_has_one_owner(self):
         whole, part = Claim("whole", tests=["a/b"]), Claim("part", tests=["a/b::x*", "a/c::y"])
         tests = ["x1", "x2", "y"]
