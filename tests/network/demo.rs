@@ -1,26 +1,39 @@
 //! Tests that `assize demo` prints the expected results, deletes all of its files, and stops all of
 //! its processes.
 
-use tests::{Sandbox, manual, repository};
+use tests::Sandbox;
+
+/// `tests/packages/set/` plays the same story with Lua, which needs clang.
+#[test]
+fn user_gets_a_program_by_quorum_and_the_audit_names_the_cheat() {
+    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
+    let story = sandbox.ok(["demo", "numbers.numbers", "--keep", "club", "--", "cubes"]);
+    for text in [
+        "alice and bob got the same bytes",
+        "dave$ numbers cubes\n    1 8 27 64\n",
+        "+++ out (carol)",
+        "function ",
+        "i32.sub",
+        "carol: got a different result",
+    ] {
+        assert!(story.contains(text), "no `{text}`\n{story}");
+    }
+    assert!(
+        story.lines().count() <= 24 && story.lines().all(|line| line.chars().count() <= 100),
+        "{story}"
+    );
+
+    let builds = |name: &str| {
+        sandbox.json(&["store", "ls", "--home", &format!("club/{name}")]).as_array().unwrap().len()
+    };
+    assert_eq!(["alice", "bob", "carol", "dave"].map(builds), [1, 1, 0, 0]);
+}
 
 #[test]
-fn readme_runs_nodes_publishes_fetches_and_audits() {
+fn unsuitable_package_is_named() {
     let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
-    let readme = std::fs::read_to_string(repository().join("README.md")).expect("the README");
-    let block =
-        manual::blocks(&readme, "console").into_iter().find(|block| block.contains("node start"));
-    let block = format!("```console\n{}```", block.expect("an example"));
-    let mut directory = ".";
-    // The last command stops the nodes, so it must also run after a failure.
-    let mut failures = Vec::new();
-    for command in manual::commands(&block, &[""]) {
-        let output = sandbox.shell(&format!("cd {directory} && {}", command.line));
-        directory = command.line.strip_prefix("cd ").unwrap_or(directory);
-        if !command.matches(output.code, &output.out) {
-            failures.push((command.line, output));
-        }
-    }
-    assert!(failures.is_empty(), "{failures:#?}");
+    sandbox.fails(&["demo", "luaa"], 4, &["`luaa`"]);
+    sandbox.fails(&["demo", "pandoc"], 2, &["`pandoc` is prebuilt"]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! `assize node`: runs a node, shows its status and stops it.
 
 mod alerts;
-mod chores;
+pub(super) mod chores;
 mod start;
 mod status;
 

@@ -99,7 +99,8 @@ impl Machine {
     }
 
     /// Returns the settings, with the file that is to blame for invalid ones.
-    fn settings(&self) -> Result<(&Path, Settings)> {
+    #[doc(hidden)]
+    pub fn settings(&self) -> Result<(&Path, Settings)> {
         let read = |path| {
             Config::settings(&self.paths.executable, self.cache(), path)
                 .map_err(|error| failed(path, error))

@@ -664,7 +664,7 @@ fn readme_commands_have_documented_output() {
         assert!(is_documented, "{line}\n{}{}", output.out, output.err);
         subcommands.push(args[0].clone());
     }
-    assert_eq!(subcommands, ["run", "build"]);
+    assert_eq!(subcommands, ["demo", "build"]);
 }
 
 /// Splits a command line as a shell would, but supports only single quotes.

@@ -50,6 +50,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Maximum number of warnings that are remembered in order not to repeat them.
 const WARNINGS_MAX: usize = 1024;
 
+const BUILDS_NOTHING: &str = "this member builds nothing";
+const GETS_NO_VOTE: &str = "gets no vote from this member";
+
 /// The result of one step of a chore, which decides the pause before the next one.
 enum Pace {
     Idle,
@@ -85,6 +88,11 @@ pub(super) fn troubles(home: &Path) -> Records {
     Records(home.join("troubles.json"))
 }
 
+/// Returns `true` if a warning in the log says that a member cannot build one package, or any.
+pub(crate) fn is_failed_build(warning: &str) -> bool {
+    warning.starts_with(BUILDS_NOTHING) || warning.contains(GETS_NO_VOTE)
+}
+
 pub(super) fn spawn(context: &Context, store: &Arc<Store>, log: &Arc<Mutex<Log>>) -> Chores {
     let _ = std::fs::remove_file(troubles(store.home()).0);
     let background = Arc::new(Background {
@@ -99,7 +107,7 @@ pub(super) fn spawn(context: &Context, store: &Arc<Store>, log: &Arc<Mutex<Log>>
     };
     chores.repeat("the votes of this machine become stale", (), |shared, ()| shared.stay_fresh());
     chores.repeat("this node gets no updates from the group", Follower::default(), Shared::follow);
-    chores.repeat("this member builds nothing", Worker::default(), Shared::build);
+    chores.repeat(BUILDS_NOTHING, Worker::default(), Shared::build);
     chores.repeat("this node keeps nothing for the group", Seeder::default(), Shared::seed);
     chores.repeat("the mirror gets no updates", None, Shared::push);
     chores.repeat("dissent may go unnoticed", Lookout::default(), Shared::look_out);
@@ -203,7 +211,7 @@ impl Shared {
             Duty::Cover | Duty::Reserve => "because it lacks votes",
             Duty::Check => "to check the others",
         };
-        let effect = format!("`{name}` gets no vote from this member");
+        let effect = format!("`{name}` {GETS_NO_VOTE}");
         match result {
             Ok(()) => {
                 self.set_trouble(&effect, None);
