@@ -18,7 +18,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use store::{AddArchiveError, AppendError, Fact, Notice, RecordError, Store};
 use support::{
     Random, action, archive,
-    children::{first_number, home, output, read_reports, report, start, this_binary},
+    children::{first_number, home, output, read_reports, report, start, this_binary, wait_for},
     realisation,
     things::{ATTESTER, TestBuild, check_feed},
 };
@@ -64,11 +64,15 @@ fn acknowledged_data_survives_kills() {
     for kill in 0..KILLS {
         let mut child =
             start(this_binary(), "child_that_is_killed", temp.path(), kill * BUILDS_PER_CHILD_MAX);
-        // The child is killed at a random time, either before it opens the store or while it is
-        // working.
-        std::thread::sleep(Duration::from_micros(random.next() % 60_000));
+        let mut out = output(&mut child);
+        let mut done = Vec::new();
+        // Most children are killed while they work. The others may still be opening the store.
+        if kill % 4 != 0 {
+            done.push(wait_for(&mut out, "done"));
+        }
+        std::thread::sleep(Duration::from_micros(random.next() % 30_000));
         child.kill().unwrap();
-        let (done, _) = read_reports(output(&mut child), "done");
+        done.extend(read_reports(out, "done").0);
         child.wait().unwrap();
         let store = Store::open(temp.path(), |_| panic!("a dead process holds the lock")).unwrap();
         for notice in store.notices() {

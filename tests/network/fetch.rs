@@ -231,6 +231,6 @@ fn provider_is_found_through_common_peer() {
     let dave = dave.start();
     let nar = alice.sandbox.build("large");
     dave.wait_for_verdict("large", 0);
-    dave.fetch_with_retries("large", &nar);
+    dave.assert_fetches("large", &nar);
     assert_eq!(hub.sandbox.json(&["store", "df"])["archives"]["files"], 0);
 }

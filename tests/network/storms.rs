@@ -299,7 +299,7 @@ fn unreachable_node_is_reached_through_relay() {
     let dave = dave.start();
     let nar = alice.sandbox.build("a");
     dave.wait_for_verdict("a", 0);
-    dave.fetch_with_retries("a", &nar);
+    dave.assert_fetches("a", &nar);
     assert_eq!(hub.sandbox.json(&["store", "df"])["archives"]["files"], 0);
     let peers = dave.sandbox.json(&["node", "status"])["peers"].clone();
     let addresses =
@@ -340,7 +340,7 @@ fn nodes_behind_routers_connect_directly() {
     let dave = dave.start();
     let nar = alice.sandbox.build("large");
     dave.wait_for_verdict("large", 0);
-    dave.fetch_with_retries("large", &nar);
+    dave.assert_fetches("large", &nar);
     assert_eq!(hub.sandbox.json(&["store", "df"])["archives"]["files"], 0);
     let peers = dave.sandbox.json(&["node", "status"])["peers"].clone();
     let id = alice.address.rsplit('/').next().expect("an id");

@@ -303,7 +303,7 @@ fn votes_replace_the_compiler_and_a_rebuilder_gets_it_from_a_peer() {
         machine.sandbox.ok(["peer", "add", &builder.address]);
         machine.wait_for_event("connected");
     }
-    user.fetch_with_retries("one", &nar);
+    assert_eq!(user.sandbox.json(&["fetch", "one", "--wait", "180"])[0]["nar"], nar);
     assert_eq!(user.sandbox.ok(["run", "one"]), "Hello, world!\n");
     assert!(!user.sandbox.ok(["store", "ls"]).contains("rustc"));
     rebuilder.sandbox.ok(["attest", "rebuild", action.trim()]);

@@ -22,7 +22,7 @@ use store::Store;
 use crate::{Sandbox, repository};
 
 /// Timeout for a step that takes less than a second on an idle machine.
-pub const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+pub const STEP_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// A store, a project and optionally a running node.
 pub struct Machine {
@@ -189,17 +189,10 @@ impl Machine {
         store.ingest([Evidence::Statement(second.expect("a signature"))]).expect("the store");
     }
 
-    /// Fetches an attribute that no connected peer has. Finding a node that has the output may take
-    /// several attempts.
-    pub fn fetch_with_retries(&self, attribute: &str, nar: &str) {
-        let start = Instant::now();
-        for attempt in 1.. {
-            let output = self.sandbox.run(["fetch", attribute]);
-            if output.out.starts_with(nar) {
-                return;
-            }
-            assert!(attempt < 20 || start.elapsed() < STEP_TIMEOUT, "{}", output.err);
-        }
+    /// Fetches an attribute with one attempt, as a user does.
+    #[track_caller]
+    pub fn assert_fetches(&self, attribute: &str, nar: &str) {
+        assert_eq!(self.sandbox.json(&["fetch", attribute])[0]["nar"], nar);
     }
 
     pub fn kill(&mut self) {

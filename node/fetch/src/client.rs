@@ -175,26 +175,27 @@ mod tests {
 
     #[test]
     fn finished_client_returns_output_and_status() {
-        assert_eq!(run("printf 'a\\033b'", 10).unwrap(), "a\u{1b}b");
-        match run("printf 'no\\033[1m way\\n' >&2; exit 3", 10) {
+        assert_eq!(run("printf 'a\\033b'", 600).unwrap(), "a\u{1b}b");
+        match run("printf 'no\\033[1m way\\n' >&2; exit 3", 600) {
             Err(FetchError::ClientFailed { client: "sh", status, output }) => {
                 assert_eq!((status.code(), output.as_str()), (Some(3), "no [1m way"));
             }
             other => panic!("{other:?}"),
         }
-        assert!(run("yes | head -c 10000000", 10).unwrap().len() <= CAPTURED_BYTES_MAX);
-        assert_eq!(run("read line; echo \"$line$ASSIZE_TEST\"", 10).unwrap(), "x\n"); // Stdin is empty.
+        assert!(run("yes | head -c 10000000", 600).unwrap().len() <= CAPTURED_BYTES_MAX);
+        assert_eq!(run("read line; echo \"$line$ASSIZE_TEST\"", 600).unwrap(), "x\n"); // Stdin is empty.
     }
 
     #[test]
     fn timeout_or_cancellation_kills_process_group() {
         let dir = tempfile::tempdir().unwrap();
-        let start = Instant::now();
         let script = "(sleep 600; touch late) & sleep 600";
         let timed_out = client(dir.path(), 1).run(&["-c", script], &AtomicBool::new(false));
         assert!(matches!(timed_out, Err(FetchError::ClientTimeout { .. })), "{timed_out:?}");
         // A background process that keeps stdout open does not delay the result.
-        client(dir.path(), 60).run(&["-c", "sleep 600 & echo"], &AtomicBool::new(false)).unwrap();
+        client(dir.path(), 60)
+            .run(&["-c", "(sleep 600; touch late) & echo"], &AtomicBool::new(false))
+            .unwrap();
         let cancel = AtomicBool::new(false);
         std::thread::scope(|scope| {
             let running = scope.spawn(|| client(dir.path(), 60).run(&["-c", script], &cancel));
@@ -202,7 +203,7 @@ mod tests {
             cancel.store(true, Ordering::Relaxed);
             assert!(matches!(running.join().unwrap(), Err(FetchError::Cancelled)));
         });
-        assert!(start.elapsed() < Duration::from_secs(20));
+        assert!(!dir.path().join("late").exists(), "a call has waited for a background process");
     }
 
     #[test]

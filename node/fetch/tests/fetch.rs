@@ -12,7 +12,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use fetch::{Config, FetchError, Mirrors, Prefix, Progress, Template, fetch};
@@ -23,7 +23,7 @@ use protocol::{
 };
 use tempfile::TempDir;
 
-use server::{BreakingConnection, Server, serve, serve_tls, write_file, write_response};
+use server::{BreakingConnection, Server, hang, serve, serve_tls, write_file, write_response};
 
 #[path = "fetch/outside.rs"]
 mod outside;
@@ -200,8 +200,7 @@ fn query_follows_only_redirects_that_keep_its_method() {
             }
         }
         // This server does not read the body, so closing at once would reset the connection.
-        std::thread::sleep(Duration::from_secs(2));
-        Ok(())
+        hang()
     });
     let config = Config { private_hosts: vec![server.address.clone()], ..Config::default() };
     let service = fetch::service::Service::new(&config, &server.url("/")).unwrap();
@@ -222,24 +221,19 @@ fn query_follows_only_redirects_that_keep_its_method() {
 fn stalled_server_is_abandoned() {
     let drip = serve(|_, _, out| {
         write!(out, "HTTP/1.1 200 OK\r\ncontent-length: 1000\r\n\r\n")?;
-        for _ in 0..200 {
+        for _ in 0..1000 {
             out.write_all(b"x")?;
             out.flush()?;
             std::thread::sleep(Duration::from_millis(50));
         }
         Ok(())
     });
-    let silent = serve(|_, _, _| {
-        std::thread::sleep(Duration::from_secs(10));
-        Ok(())
-    });
+    let silent = serve(|_, _, _| hang());
     for server in [drip, silent] {
         let mut fetching = Fetching::new(&[&server.url("/a")]);
         (fetching.config.retries, fetching.config.stall_timeout) = (0, Duration::from_millis(400));
-        let start = Instant::now();
         let error = fetching.run().unwrap_err();
         assert!(matches!(error, FetchError::Stalled { .. }), "{error:?}");
-        assert!(start.elapsed() < Duration::from_secs(5));
     }
 }
 
@@ -289,24 +283,26 @@ fn only_transient_errors_are_retried() {
 }
 
 #[test]
-fn cancelled_fetch_returns_at_once() {
-    let server = serve(|_, _, out| {
-        write!(out, "HTTP/1.1 200 OK\r\ncontent-length: 1000000\r\n\r\n")?;
-        out.write_all(&[0; 5000])?;
-        out.flush()?;
-        std::thread::sleep(Duration::from_secs(10));
-        Ok(())
+fn cancelled_fetch_does_not_wait_for_the_server() {
+    let cancel = Arc::new(AtomicBool::new(false));
+    let server = serve({
+        let cancel = cancel.clone();
+        move |_, _, out| {
+            write!(out, "HTTP/1.1 200 OK\r\ncontent-length: 1000000\r\n\r\n")?;
+            out.write_all(&[0; 5000])?;
+            out.flush()?;
+            // The fetch is probably blocked in a read by then.
+            std::thread::sleep(Duration::from_millis(300));
+            cancel.store(true, Ordering::Relaxed);
+            hang()
+        }
     });
     let mut fetching = Fetching::new(&[&server.url("/a"), &server.url("/b")]);
-    let cancel = fetching.cancel.clone();
-    std::thread::spawn(move || {
-        std::thread::sleep(Duration::from_millis(300));
-        cancel.store(true, Ordering::Relaxed);
-    });
-    let start = Instant::now();
+    fetching.cancel = cancel;
+    fetching.config.stall_timeout = Duration::from_hours(24);
+
     let error = fetching.run().unwrap_err();
     assert!(matches!(error, FetchError::Cancelled), "{error:?}");
-    assert!(start.elapsed() < Duration::from_secs(3));
     assert_eq!(server.requests().len(), 1);
 }
 

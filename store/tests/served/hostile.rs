@@ -7,7 +7,7 @@ use std::{
     os::unix::{fs::PermissionsExt as _, net::UnixStream, process::CommandExt as _},
     path::Path,
     process::{Command, Stdio},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use protocol::{evidence::Evidence, id::StatementId};
@@ -19,6 +19,7 @@ use super::{
         children::{home, output, report, start, wait_for},
         statement,
     },
+    wait_until,
 };
 
 /// The greeting sent by a client that speaks the current protocol version.
@@ -65,7 +66,7 @@ fn invalid_data_ends_the_connection() {
         after_hello(&frame(b"\x82\x08\x9b\xff\xff\xff\xff\xff\xff\xff\xff")),
     ] {
         let mut stream = connect(home.path());
-        stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        stream.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
         // The owner may close the connection before everything has been sent.
         let _ = stream.write_all(&garbage);
         let mut answer = Vec::new();
@@ -126,7 +127,7 @@ fn invalid_requests_are_refused() {
 #[test]
 fn silent_clients_do_not_delay_others() {
     let home = tempfile::tempdir().unwrap();
-    let (_store, service) = serve(home.path());
+    let (store, service) = serve(home.path());
     let client = client(home.path());
     let mut silent = connect(home.path());
     silent.write_all(&after_hello(b"\xff\0\0\0half")).unwrap();
@@ -134,9 +135,10 @@ fn silent_clients_do_not_delay_others() {
     deaf.set_nonblocking(true).unwrap();
     let _ = deaf.write_all(&after_hello(&frame(b"\x81\x03").repeat(100_000)));
     assert_eq!(client.attesters().unwrap(), []);
-    let started = Instant::now();
-    drop(service);
-    assert!(started.elapsed() < Duration::from_secs(2));
+
+    // A thread that still waited for either client would keep the store open.
+    drop((client, service));
+    wait_until(|| std::sync::Arc::strong_count(&store) == 1);
 }
 
 /// Runs as a different user, connects to the socket, and reports the response.

@@ -83,8 +83,8 @@ fn clients_survive_killed_owners() {
     let start_worker = |n: u32| {
         let mut child = start(this_binary(), "kills::child_that_works", temp.path(), n * 100_000);
         let mut out = output(&mut child);
-        wait_for(&mut out, "open");
-        (child, std::thread::spawn(|| read_reports(out, "done").0))
+        let first = wait_for(&mut out, "done");
+        (child, std::thread::spawn(move || [vec![first], read_reports(out, "done").0].concat()))
     };
     let mut workers: Vec<_> = (0..3).map(start_worker).collect();
     let mut acknowledged = Vec::new();
@@ -124,7 +124,7 @@ fn acknowledged_data_survives_killed_clients() {
     for kill in 0..CLIENT_KILLS {
         let mut child = start(this_binary(), "kills::child_that_works", temp.path(), kill * 10_000);
         let mut out = output(&mut child);
-        wait_for(&mut out, "open");
+        acknowledged.push(wait_for(&mut out, "done"));
         std::thread::sleep(Duration::from_micros(random.next() % 40_000));
         child.kill().unwrap();
         acknowledged.extend(read_reports(out, "done").0);

@@ -159,31 +159,36 @@ mod tests {
         }
     }
 
-    /// Compares files for which other algorithms take quadratic time.
+    /// Compares files for which other algorithms take quadratic time. `tests/benches/difference.rs`
+    /// measures the speed.
     #[test]
-    fn repetitive_texts_are_compared_in_time() {
+    fn changes_of_repetitive_texts_fit_across_pieces() {
         let mix = |n: u64, by: u64, of: u64| (n.wrapping_mul(by) >> 33) % of;
         let (a, b) = (0x9e37_79b9_7f4a_7c15, 0xd1b5_4a32_d192_ed03);
         let check = |name: &str, left: &dyn Fn(u64) -> u64, right: &dyn Fn(u64) -> u64| {
             let text = |line: &dyn Fn(u64) -> u64| {
-                (0..100_000).map(|n| format!("{}\n", line(n))).collect::<Vec<_>>()
+                (0..10 * PIECE_LINES_MAX as u64)
+                    .map(|n| format!("{}\n", line(n)))
+                    .collect::<Vec<_>>()
             };
             let (left, right) = (text(left), text(right));
             let (left, right): (Vec<&str>, Vec<&str>) = (
                 left.iter().map(|line| line.as_str()).collect(),
                 right.iter().map(|line| line.as_str()).collect(),
             );
-            let begun = std::time::Instant::now();
-            assert!(!changes(&left, &right).is_empty());
-            assert!(begun.elapsed().as_secs() < 8, "{name}: {:?}", begun.elapsed());
-            println!("{name}: {:?}", begun.elapsed());
+
+            let mut patched = left.clone();
+            for change in changes(&left, &right).into_iter().rev() {
+                patched.splice(change.left, right[change.right].iter().copied());
+            }
+            assert!(patched == right, "{name}");
         };
         check("every second line", &|n| n * 2, &|n| n * 2 + n % 2);
-        check("reversed", &|n| n, &|n| 100_000 - n);
-        check("permuted", &|n| n, &|n| n * 7919 % 100_000);
+        check("reversed", &|n| n, &|n| 10_000 - n);
+        check("permuted", &|n| n, &|n| n * 7919 % 10_000);
         check("two lines", &|n| mix(n, a, 2), &|n| mix(n, b, 2));
         check("ten lines", &|n| mix(n, a, 10), &|n| mix(n, b, 10));
         check("a thousand lines", &|n| mix(n, a, 1000), &|n| mix(n, b, 1000));
-        check("a hundred thousand lines", &|n| mix(n, a, 100_000), &|n| mix(n, b, 100_000));
+        check("ten thousand lines", &|n| mix(n, a, 10_000), &|n| mix(n, b, 10_000));
     }
 }

@@ -115,9 +115,21 @@ fn no_request_comes_before_the_end_of_a_pause() {
             _ => write_response(out, "200 OK", "", &body()),
         })
     };
-    let begun = Instant::now();
-    Fetching::new(&[&server(date("00:02")).url("/a")]).run().unwrap();
-    assert!(begun.elapsed() >= Duration::from_secs(2));
+
+    // This server bans a client that comes back too early.
+    let reopens = std::sync::OnceLock::new();
+    let strict = serve(move |n, _, out| {
+        let reopens = *reopens.get_or_init(|| Instant::now() + Duration::from_secs(2));
+        if n == 0 {
+            write_response(out, "429 Too Many Requests", &date("00:02"), b"")
+        } else if Instant::now() < reopens {
+            write_response(out, "403 Forbidden", "", b"")
+        } else {
+            write_response(out, "200 OK", "", &body())
+        }
+    });
+    Fetching::new(&[&strict.url("/a")]).run().unwrap();
+
     for headers in [date("30:00"), format!("retry-after: {}\r\n", u64::MAX)] {
         let server = server(headers);
         let error = Fetching::new(&[&server.url("/a"), &server.url("/b")]).run().unwrap_err();

@@ -175,3 +175,10 @@ impl Write for BreakingConnection<'_> {
         self.out.flush()
     }
 }
+
+/// Keeps a connection open and silent, so that only the client can end its request.
+pub(crate) fn hang() -> ! {
+    loop {
+        std::thread::park();
+    }
+}
