@@ -25,6 +25,7 @@ local write(name, text) = assize.tools(assize.source('files.wasm'), null).write(
 }";
 
 /// `alice build` runs `assize build` as Alice, and `later=+4d alice build` does so in four days.
+/// `field NAME` prints the first text with that name in some JSON.
 const PEOPLE: &str = r#"
 as() { ASSIZE_HOME=$TOP/$1 ASSIZE_CACHE=${cache-$TOP/$1} ${later:+faketime -f $later} assize "${@:2}"; }
 for who in alice bob carol dave erin job1 job2 job3; do
@@ -32,6 +33,8 @@ for who in alice bob carol dave erin job1 job2 job3; do
   mkdir -p $who $ASSIZE_CACHE/modules && ln -sfn $ASSIZE_CACHE/modules $who/modules
 done
 TOP=$PWD
+field() { grep -o "\"$1\":\"[^\"]*" | sed -n '1s/.*"//p' | tr -d '\n'; }
+eventually() { until "$@" &>$TOP/attempt; do ((SECONDS < 300)) || { cat $TOP/attempt; return 1; }; sleep 0.2; done; }
 get() { curl -fsS "$URL/$1"; }
 feed() { echo feeds/$($1 key show | cut -d: -f2); }
 archive() { echo archives/$(alice -q build $1 | cut -c5-56).zst; }
@@ -73,7 +76,7 @@ impl Club {
     pub(crate) fn found(&self) -> &Self {
         self.ok("change club --as alice --member bob=$(bob key show) carol=$(carol key show) \\
                    --packages set --mirror $URL/{alice,bob,carol}
-                 alice group build; alice --json push $DEST/alice | jq -r .data.link >link
+                 alice group build; echo $(alice --json push $DEST/alice | field link) >link
                  join bob; bob group build; join carol; carol group build a app; push bob carol alice bob");
         self
     }
@@ -105,12 +108,14 @@ impl Club {
     /// Lets a member sign that `b` has the output of `a`.
     pub(crate) fn lie(&self, name: &str) {
         let [a, b] = ["a", "b"].map(|attribute| {
-            self.ok(&format!("alice -q build {attribute} --json | jq -j .data[0].action"))
+            self.ok(&format!("alice -q build {attribute} --json | field action"))
                 .text
                 .parse()
                 .unwrap()
         });
-        let outputs = self.machine("alice").store().realisation(&a).unwrap().unwrap().outputs;
+        // Dropping a `Machine` would stop Alice's node.
+        let store = store::Store::open(&self.sandbox.project().join("alice"), |_| true).unwrap();
+        let outputs = store.realisation(&a).unwrap().unwrap().outputs;
         self.machine(name).attest(b, outputs, None);
     }
 }

@@ -20,12 +20,10 @@ macro_rules! on_each_host {
 }
 
 mod addresses;
-mod audits;
 mod authors;
 mod branches;
 mod builders;
 pub(crate) mod club;
-mod documents;
 mod evaluation;
 mod long_feeds;
 mod nodes;

@@ -13,6 +13,10 @@ use tests::{machine::STEP_TIMEOUT, reserve_address, run_required};
 
 const CREDENTIALS: &str = "export AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=password";
 
+/// The prelude of a server that reads a directory.
+const IN_DIRECTORY: &str =
+    r#"DEST=$ROOT/files/club; put() { install -D "$2" "$DEST/$1"; }; delete() { rm "$DEST/$1"; }"#;
+
 pub(crate) struct Host {
     process: Child,
     pub(crate) directory: TempDir,
@@ -58,9 +62,14 @@ impl Host {
               server {{ listen '$AT'; root files; access_log access.log short; {directives} }} }}' >nginx.conf
             exec nginx -p "$ROOT" -c nginx.conf -e stderr"#
         );
+        Self::start(&script, IN_DIRECTORY)
+    }
+
+    /// Python's web server, which needs no installation. It supports no ranges.
+    pub(crate) fn plain() -> Self {
         Self::start(
-            &script,
-            r#"DEST=$ROOT/files/club; put() { install -D "$2" "$DEST/$1"; }; delete() { rm "$DEST/$1"; }"#,
+            "exec python3 -m http.server --bind ${AT%:*} --directory files ${AT#*:}",
+            IN_DIRECTORY,
         )
     }
 

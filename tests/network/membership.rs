@@ -4,10 +4,10 @@ use std::fs;
 
 use tests::{manual, repository, reserve_address};
 
-use super::{club::Club, servers::Host};
+use crate::groups::{club::Club, servers::Host};
 
 fn club() -> Club {
-    let club = Club::new(Host::nginx(""));
+    let club = Club::new(Host::plain());
     club.found();
     club
 }
@@ -84,7 +84,7 @@ fn own_roster_and_policy_are_respected() {
 
 #[test]
 fn set_cannot_imply_permissions() {
-    let club = Club::new(Host::nginx(""));
+    let club = Club::new(Host::plain());
     club.ok(r#"sed -i "s/version: '1.0',/access: { config: ['.gitignore'] },/" set/build.jsonnet; echo '+ { rg: self.app }' >>set/build.jsonnet"#);
     club.found().ok("join dave");
     club.exits(1, "dave install app").has("needs your permission");

@@ -2,7 +2,7 @@
 
 use protocol::id::ActionId;
 
-use super::{club::Club, servers::Host};
+use crate::groups::{club::Club, servers::Host};
 
 /// `page PATH` prints the text of a page of Dave's dashboard.
 const PAGE: &str = r#"page() {
@@ -13,21 +13,21 @@ const PAGE: &str = r#"page() {
 
 /// Returns a group whose user Dave has installed `app`.
 fn club_with_user() -> Club {
-    let club = Club::new(Host::nginx(""));
+    let club = Club::new(Host::plain());
     club.found().ok("join dave; dave install app");
     club
 }
 
 fn lie_about_step(club: &Club) {
-    let part = club.ok("alice -q --json why --all app | jq -j '.data.nodes[] | select(.name == \"part\") | .state.accepted.action'");
-    lie(club, part.text.parse().unwrap());
+    let graph: serde_json::Value =
+        serde_json::from_str(&club.ok("alice -q --json why --all app").text).unwrap();
+    let part =
+        graph["data"]["nodes"].as_array().unwrap().iter().find(|node| node["name"] == "part");
+    lie(club, part.unwrap()["state"]["accepted"]["action"].as_str().unwrap().parse().unwrap());
 }
 
 fn action_of(club: &Club, attribute: &str) -> ActionId {
-    club.ok(&format!("alice -q build {attribute} --json | jq -j .data[0].action"))
-        .text
-        .parse()
-        .unwrap()
+    club.ok(&format!("alice -q build {attribute} --json | field action")).text.parse().unwrap()
 }
 
 /// Lets Carol claim the output of `a` for an action, and retract any earlier vote on it.
@@ -62,8 +62,8 @@ fn names_files_and_commands_have_one_verdict() {
     }
     club.ok("cd project; dave why app; dave why b").has("app 1.0: ").has("b: alice and bob got");
     club.ok("cp result/bin/app.wasm copy; chmod +x copy; mkdir path; mv copy path; PATH=$PWD/path:$PATH dave why copy").has("app 1.0: ");
-    club.exits(4, "dave why curl").has("no known build has produced these bytes").has("/curl");
-    club.ok("dave why $(dave --json why app | jq -r .data.action)").has("built from these sources");
+    club.exits(4, "dave why grep").has("no known build has produced these bytes").has("/grep");
+    club.ok("dave why $(dave --json why app | field action)").has("built from these sources");
     club.ok("dave list; dave doctor || true").lacks("disputed");
 }
 
@@ -72,7 +72,7 @@ fn disputed_step_is_named_compared_and_settled() {
     let club = club_with_user();
     lie_about_step(&club);
     club.ok("dave list").has("`app` is disputed").has("carol").has("run `assize why app`");
-    club.ok("dave --json list | jq -c .data.app.disputed").has(r#"{"dissenters":["carol"]}"#);
+    club.ok("dave --json list").has(r#""disputed":{"dissenters":["carol"]}"#);
     club.ok("dave doctor || true").has("`app` is disputed");
     club.exits(11, "dave why app")
         .has("app 1.0 (step part): alice and bob got the same bytes, but carol got other bytes")
@@ -102,7 +102,7 @@ fn package_that_is_not_installed_gets_its_name_and_recipe_from_the_set() {
     let club = club_with_user();
     club.lie("carol");
     club.ok("push carol; dave audit list").has("dissent  b  act:");
-    club.ok("dave audit reproduce $(dave --json audit list | jq -r '.data.disputes[0].action')")
+    club.ok("dave audit reproduce $(dave --json audit list | field action)")
         .has("executing b")
         .has("carol: got a different result");
     club.ok("dave list").lacks("disputed");
@@ -136,7 +136,7 @@ fn own_copy_of_a_package_is_compared_with_that_of_the_group() {
 
 #[test]
 fn package_whose_recipe_reads_an_output_is_judged_without_an_installation() {
-    let club = Club::new(Host::nginx(""));
+    let club = Club::new(Host::plain());
     club.found().ok("join dave");
     club.ok(&format!("{PAGE}; page /packages")).has("app 1.0 accepted alice, bob and carol");
 }
@@ -152,7 +152,7 @@ fn dissent_about_an_output_that_a_recipe_reads_concerns_its_package() {
 
 #[test]
 fn packages_in_one_attribute_have_their_own_names_and_verdicts() {
-    let club = Club::new(Host::nginx(""));
+    let club = Club::new(Host::plain());
     club.ok("sed -i \"s/^  plan::/  tools: { x: write('one', 'x'), y: write('two', 'y') },\\n&/\" set/build.jsonnet");
     club.found().ok("join dave");
     lie(&club, action_of(&club, "tools.y"));
