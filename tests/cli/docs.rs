@@ -4,6 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
+    sync::Mutex,
 };
 
 use tests::{Sandbox, repository};
@@ -147,9 +148,15 @@ fn named_files_exist() {
 
 /// Returns the help text of a command, or `None` if the command does not exist.
 fn help(command: &[&str]) -> Option<String> {
-    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
-    let output = sandbox.run(command.iter().chain(&["--help"]));
-    (output.code == 0).then_some(output.out)
+    static KNOWN: Mutex<BTreeMap<String, Option<String>>> = Mutex::new(BTreeMap::new());
+
+    let mut known = KNOWN.lock().unwrap();
+    let text = known.entry(command.join(" ")).or_insert_with(|| {
+        let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
+        let output = sandbox.run(command.iter().chain(&["--help"]));
+        (output.code == 0).then_some(output.out)
+    });
+    text.clone()
 }
 
 /// Returns the first error in a line of code that begins with `assize`: an unknown command or

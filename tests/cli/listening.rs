@@ -9,10 +9,7 @@ use std::{
 };
 
 use serde_json::Value;
-use tests::{Sandbox, run_command};
-
-/// Timeout for a step that normally takes less than a second.
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+use tests::{Sandbox, machine::STEP_TIMEOUT, run_command};
 
 /// Functions that all test servers use. If a check fails, the program exits with the step number.
 /// Memory from address 1024 upwards contains data. Lower addresses are used for I/O vectors and the

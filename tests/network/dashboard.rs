@@ -302,7 +302,7 @@ fn unauthorized_requests_are_refused() {
     );
     let other = other.with_flag("--no-dashboard").start();
     other.sandbox.fails(&["dashboard"], 4, &["has no dashboard"]);
-    assert!(fs::read_dir(other.sandbox.home()).expect("the store").count() > 0);
+    other.sandbox.ok(["node", "status"]);
 }
 
 #[test]

@@ -153,7 +153,13 @@ fn original_stops_signing_when_clone_has_signed() {
     alice.sandbox.build("a");
     send_feed(&alice, &bob);
     let clone = machine();
-    sh(&clone, &format!("cp -a {} $ASSIZE_HOME; $0 build b", alice.sandbox.home().display()));
+    sh(
+        &clone,
+        &format!(
+            "rm -r $ASSIZE_HOME; cp -a {} $ASSIZE_HOME; $0 build b",
+            alice.sandbox.home().display()
+        ),
+    );
     send_feed(&clone, &bob);
     let alice = alice.start();
     assert_unsigned(&alice, "c", "also in use elsewhere");

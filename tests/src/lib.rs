@@ -23,6 +23,7 @@ pub mod miscompiler;
 pub mod mutation;
 pub mod npm;
 pub mod python;
+mod seeds;
 mod skip;
 
 use std::{

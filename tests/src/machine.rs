@@ -46,7 +46,7 @@ impl Machine {
     /// Creates a machine with a project of five packages: three small ones, `a`, `b` and `c`;
     /// `large`, which is 5 MiB; and `small`, which is built from `large`.
     pub fn new(executable: &str) -> Self {
-        let sandbox = Sandbox::new(executable);
+        let sandbox = Sandbox::new(executable).with_compiled(executable, "files");
         let seed = repository().join("packages/stage0/seeds/files.wasm");
         let mut large = vec![0; 5 << 20];
         blake3::Hasher::new().finalize_xof().fill(&mut large);

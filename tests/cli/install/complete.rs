@@ -6,7 +6,7 @@ use super::{ASSIZE, exiting};
 
 /// Installs `tool`, whose output is the directory `tree`.
 fn installed() -> Sandbox {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.write_program("tool", &exiting(0))
         .write("tree/bin/tool.wasm", exiting(1))
         .write("tree/bin/untool.wasm", exiting(2))
@@ -51,7 +51,7 @@ fn info_and_why_know_installed_names() {
 
 #[test]
 fn errors_speak_of_packages_and_versions() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     let version = sandbox.ok(["eval", "jq.version"]);
     for command in ["install", "use", "run", "shell", "info", "build", "why"] {
         sandbox.fails(
@@ -66,7 +66,7 @@ fn errors_speak_of_packages_and_versions() {
 
 #[test]
 fn pins_leave_the_shell_of_an_inner_project() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.ok(["use", "numbers.numbers"]);
     sandbox.write("inner/build.jsonnet", "{ shell:: { it: error 'the inner project' } }");
     for directory in ["inner", "inner/src"] {
@@ -78,7 +78,7 @@ fn pins_leave_the_shell_of_an_inner_project() {
 
 #[test]
 fn pins_apply_below_their_file_however_it_is_saved() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.ok(["use", "numbers.numbers"]);
     let resave = r"sed -i -e 's/$/\r/' -e '1s/^/\xef\xbb\xbf/' assize-tools.json assize-tools/*";
     assert_eq!(

@@ -7,7 +7,7 @@ use super::{ASSIZE, exiting};
 
 /// Returns a project whose programs exit with 7. `fields` can use `program(NAME)`.
 fn project(fields: &str) -> Sandbox {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.write_program("it", &exiting(7));
     sandbox.script("mv build.jsonnet program.libsonnet; mkdir -p inner/src");
     let file = format!(
@@ -86,7 +86,7 @@ fn distant_build_file_is_not_evaluated() {
 
 #[test]
 fn toolchain_file_above_the_store_starts_no_program() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     if sandbox.shell("rustup default").code != 0 {
         return tests::skip("only rustup reads a toolchain file");
     }

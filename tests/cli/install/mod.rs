@@ -24,7 +24,7 @@ fn exiting(code: i32) -> Vec<u8> {
 
 #[test]
 fn builtin_packages_are_those_of_the_repository() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     let packages = repository().join("packages");
     let expected = sandbox.ok(["eval", "-f", packages.to_str().unwrap(), "hello"]);
     assert_eq!(sandbox.ok(["eval", "hello"]), expected);
@@ -42,7 +42,7 @@ fn builtin_packages_are_those_of_the_repository() {
 
 #[test]
 fn project_does_not_replace_builtin_program_unnoticed() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     let cubes = ["run", "numbers.numbers", "--", "cubes"];
     assert_eq!(sandbox.ok(cubes), "1 8 27 64\n");
     sandbox.write_program("lua", &exiting(7));
@@ -62,7 +62,7 @@ fn project_does_not_replace_builtin_program_unnoticed() {
 
 #[test]
 fn hidden_builtin_package_is_found_in_a_project() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.write_program("own", &exiting(0)).ok(["run", "own"]);
     sandbox.fails(&["run", "catalogue"], 4, &["`catalogue` has no main program"]);
     sandbox.fails(&["run", "onw"], 4, &["own"]);
@@ -70,7 +70,7 @@ fn hidden_builtin_package_is_found_in_a_project() {
 
 #[test]
 fn high_exit_codes_are_passed_on() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     for (code, expected) in [(126, 126), (128, 128), (255, 255), (-1, 255)] {
         assert_eq!(sandbox.write_program("x", &exiting(code)).run(["run", "x"]).code, expected);
     }
@@ -86,7 +86,7 @@ fn closed_pipe_ends_program() {
         (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))
         (local.set $n (i32.add (local.get $n) (i32.const 1)))
         (br_if 0 (i32.lt_u (local.get $n) (i32.const 10000))))))"#;
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.write_program("yes", &wat::parse_str(yes).unwrap());
     let mut child = sandbox.command(["run", "-q", "yes"]).spawn().unwrap();
     drop(child.stdout.take());
@@ -101,7 +101,7 @@ fn files() -> Vec<u8> {
 
 #[test]
 fn granted_directory_has_its_absolute_name() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.write_program("files", &files()).write("a", "text");
     let refused = sandbox.run(["run", "files", "--", "copy", "a", "b"]);
     assert!(refused.err.contains("no access to `a`; add `--dir .`"), "{refused:?}");
@@ -142,7 +142,7 @@ impl Shell {
         let sandbox = Sandbox::new("bash");
         let user = sandbox.project();
         let home = user.join("data/it's $mine");
-        let mut sandbox = sandbox.with_home(&home);
+        let mut sandbox = sandbox.with_home(&home).with_compiled(ASSIZE, "files");
         let directory = Path::new(ASSIZE).parent().unwrap().display();
         let path = format!("{}/bin:{directory}:{}", home.display(), env::var("PATH").unwrap());
         sandbox.set_env("PATH", &path);

@@ -7,14 +7,14 @@ use super::ASSIZE;
 const PIN: &str = "assize-tools/numbers.numbers.json";
 
 fn pinned() -> Sandbox {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.ok(["use", "numbers.numbers"]);
     sandbox
 }
 
 #[test]
 fn file_of_format_1_works_and_stays() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     let file = include_str!("../data/tools-1.json");
     sandbox.write("assize-tools.json", file);
     assert_eq!(
@@ -26,7 +26,7 @@ fn file_of_format_1_works_and_stays() {
 
 #[test]
 fn file_of_format_2_works_and_stays() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     let file = include_str!("../data/tools-2.json");
     sandbox.write("assize-tools.json", r#"{ "version": 2 }"#).write(PIN, file);
     assert_eq!(
@@ -38,7 +38,7 @@ fn file_of_format_2_works_and_stays() {
 
 #[test]
 fn unknown_version_lists_those_of_the_built_in_sets() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     let said = sandbox.fails(&["use", "lua@0.1"], 4, &["versions: 5.", "assize use lua@5."]);
     assert!(!said.err.contains("cannot be read"), "{said:?}");
 }
@@ -67,7 +67,7 @@ fn damage_is_named_with_a_hint() {
 
 #[test]
 fn foreign_files_in_the_directory_are_kept() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.write("assize-tools/own.json", "{}").fails(
         &["use", "numbers.numbers"],
         1,
@@ -167,7 +167,7 @@ fn use_and_shell_name_a_lost_command_once() {
 
 #[test]
 fn equal_commands_at_once_all_succeed() {
-    Sandbox::new(ASSIZE).script(
+    Sandbox::warm(ASSIZE).script(
         "for project in a b c; do
            mkdir $project; cd $project; jobs=
            for _ in 1 2 3; do assize use numbers.numbers >/dev/null & jobs+=\" $!\"; done

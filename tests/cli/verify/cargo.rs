@@ -8,7 +8,7 @@ pub(super) const MODULE: &str =
     "[package]\nname = 'app'\nedition = '2021'\n[lib]\ncrate-type = ['cdylib']\n";
 
 fn module(more: &str) -> Sandbox {
-    let mut sandbox = Sandbox::new(ASSIZE);
+    let mut sandbox = Sandbox::warm(ASSIZE);
     let home = sandbox.project().with_file_name("cargo");
     sandbox.set_env("CARGO_HOME", home.to_str().unwrap());
     sandbox.write("Cargo.toml", format!("{MODULE}{more}")).write("src/lib.rs", "");
@@ -152,7 +152,7 @@ fn git_dependency_comes_with_its_submodules_unless_the_source_is_foreign() {
 /// no longer verify published modules: give the change new `rules`, or move it to the package set.
 #[test]
 fn pinned_projects_keep_their_derivations() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.script(&format!(
         "cp -r {0:?}/tests/packages/rust {0:?}/tests/packages/modules/projects/mixed .",
         repository()

@@ -11,7 +11,7 @@ struct Project(Sandbox);
 
 impl Project {
     fn new() -> Self {
-        let mut sandbox = Sandbox::new(ASSIZE);
+        let mut sandbox = Sandbox::warm(ASSIZE);
         let home = sandbox.project().with_file_name("cargo");
         sandbox.set_env("CARGO_HOME", home.to_str().unwrap());
         Self(sandbox)

@@ -37,13 +37,13 @@ fn write_modules(sandbox: &Sandbox) -> &Sandbox {
 
 #[test]
 fn stranger_rebuilds_a_directory_or_a_commit_and_shares_nothing() {
-    let author = Sandbox::new(ASSIZE);
+    let author = Sandbox::warm(ASSIZE);
     let sum = build_modules(&author).script("sha256sum <pkg/a.wasm | cut -c-64");
     let commit = author.script(&format!(
         "echo 'a.wat export-ignore' >.gitattributes; {COMMIT}; git tag v1; git rev-parse HEAD"
     ));
     let source = author.project().display().to_string();
-    let stranger = Sandbox::new(ASSIZE);
+    let stranger = Sandbox::warm(ASSIZE);
     stranger.script(&format!("cp '{source}/pkg/a.wasm' download"));
     stranger.fails(&["verify", "download"], 1, &["source is unknown"]);
     assert!(stranger.ok(["verify", "download", &source]).contains(sum.trim()));
@@ -62,7 +62,7 @@ fn stranger_rebuilds_a_directory_or_a_commit_and_shares_nothing() {
 
 #[test]
 fn other_file_is_explained_by_section_and_function() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     build_modules(&sandbox).script("cp pkg/b.wasm pkg/a.wasm");
     let found = sandbox.run(["verify", "pkg/a.wasm"]);
     let words = ["code", "answer", "i32.const 42", "i32.const 7"];
@@ -80,7 +80,7 @@ fn other_file_is_explained_by_section_and_function() {
 
 #[test]
 fn committed_file_must_be_built_and_not_copied() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     build_modules(&sandbox).script("rm .gitignore; assize verify pkg/a.wasm");
     sandbox.script(
         "sed -i \"s/stage0.wat/stage0.files/; s|'/in/src/%s.wat'|'copy', '/in/src/pkg/%s.wasm'|\" build.jsonnet; assize build",
@@ -90,7 +90,7 @@ fn committed_file_must_be_built_and_not_copied() {
 
 #[test]
 fn foreign_source_stays_in_its_directory() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     build_modules(&sandbox)
         .script("mkdir foreign; ln -s ../build.jsonnet foreign; ln -s .. foreign/up");
     sandbox.fails(&["verify", "pkg/a.wasm", "foreign"], 2, &["outside"]);
@@ -102,7 +102,7 @@ fn foreign_source_stays_in_its_directory() {
 
 #[test]
 fn unknown_builtin_set_is_replaced_with_a_warning() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     build_modules(&sandbox)
         .script("sed -i \"s/nar:[a-z2-7]*/$(assize nar hash a.wat)/\" assize.lock");
     let found = sandbox.run(["verify", "--offline", "pkg/a.wasm"]);
@@ -130,7 +130,7 @@ fn votes_replace_the_build_and_explain_a_file() {
 
 #[test]
 fn output_replaces_only_its_unchanged_predecessor() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     build_modules(&sandbox).script("sed -i \"s/, 'b'//\" build.jsonnet; assize build -o ./pkg/");
     assert_eq!(sandbox.script("ls -A pkg; ls -d .assize* || true"), "a.wasm\n");
     sandbox.script("cp -r pkg copy; ln -s pkg link; mkdir empty");
@@ -147,14 +147,14 @@ fn output_replaces_only_its_unchanged_predecessor() {
 
 #[test]
 fn native_program_is_refused_with_the_reason() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.write_program("tool", b"\x7fELF\x02\x01\x01\0");
     sandbox.fails(&["install", "-f", ".", "tool"], 1, &["native code has no sandbox", "-o DIR"]);
 }
 
 #[test]
 fn recipe_is_offered_on_a_terminal_and_named_elsewhere() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.fails(&["build", "--builtin", "rust.rustc"], 1, &["assize bootstrap rust", "an hour"]);
     let asked = sandbox.shell("echo n | script -qec 'assize build --builtin rust.rustc' /dev/null");
     assert!(asked.code == 1 && asked.out.contains("Assize can make it now"), "{asked:?}");

@@ -28,7 +28,7 @@ fn build_package(sandbox: &Sandbox) -> &Sandbox {
 
 #[test]
 fn package_may_lack_only_what_npm_leaves_out() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     let whole = build_package(&sandbox).json(&["verify", "../package", "."]);
     assert!(whole["fromSource"] == true && whole["omitted"] == json!([]), "{whole}");
     sandbox.script(
@@ -70,7 +70,7 @@ fn package_may_lack_only_what_npm_leaves_out() {
 
 #[test]
 fn module_may_be_compressed_or_only_a_hash() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     let sum = build_modules(&sandbox).script("sha256sum <pkg/b.wasm | cut -c-64");
     let sum = sum.trim();
     for form in [sum.into(), sum.to_uppercase(), format!("sha256:{sum}")] {
@@ -92,7 +92,7 @@ fn inputs(result: &Value) -> Vec<String> {
 
 #[test]
 fn every_source_that_is_not_text_is_listed() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     assert!(
         build_modules(&sandbox).ok(["verify", "pkg/a.wasm"]).contains("reproduced from source")
     );
@@ -143,7 +143,7 @@ fn build_with_download(sandbox: &Sandbox) -> String {
 
 #[test]
 fn download_is_listed_unless_locked_and_its_files_are_never_from_source() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     let hash = build_with_download(&sandbox);
     let check = |path: &str| sandbox.json(&["verify", "--offline", path, "."]);
     assert_eq!(inputs(&check("../out/a.wasm")), ["download npm:far@1.0.0"]);
@@ -166,7 +166,7 @@ fn download_is_listed_unless_locked_and_its_files_are_never_from_source() {
 
 #[test]
 fn committed_text_is_from_source_only_if_the_build_does_without_it() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     let said = build_package(&sandbox).ok(["verify", "../package/main.js", "."]);
     assert!(
         said.contains("no compiler has made `main.js`") && !said.contains("from source"),
@@ -176,14 +176,14 @@ fn committed_text_is_from_source_only_if_the_build_does_without_it() {
 
 #[test]
 fn attributes_in_any_directory_of_a_commit_are_named() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     build_modules(&sandbox).write("data/.gitattributes", "*.txt text eol=crlf").script(COMMIT);
     assert!(sandbox.run(["verify", "pkg/a.wasm", ".#HEAD"]).err.contains("`eol=crlf`"));
 }
 
 #[test]
 fn source_without_build_file_shows_the_derived_one_and_stays_unchanged() {
-    let sandbox = Sandbox::new(ASSIZE);
+    let sandbox = Sandbox::warm(ASSIZE);
     sandbox.write("a.wasm", "").write("src/lib.rs", "").write("Cargo.toml", super::cargo::MODULE);
     sandbox.fails(
         &["verify", "--offline", "a.wasm"],

@@ -57,7 +57,7 @@ pub(crate) struct Said {
 
 impl Club {
     pub(crate) fn new(host: Host) -> Self {
-        let sandbox = Sandbox::new(ASSIZE);
+        let sandbox = Sandbox::new(ASSIZE).with_compiled(ASSIZE, "files");
         sandbox.configure("{ share: [], fetch: { privateHosts: ['127.0.0.1'] }, network: { listen: ['/ip4/127.0.0.1/tcp/0'], mdns: false } }");
         let program = r#"(module (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
             (memory (export "memory") 1) (func (export "_start") (call $exit (i32.const 42))))"#;
