@@ -141,7 +141,11 @@ def run(owner: Claim | None, claims: list[Claim], env: dict[str, str], deadline:
     def run_suite(name: str) -> Result:
         command, directory = compiled[suites[name].program]
         calls = plan_calls(name, suites[name].prefix, command, owner, claims)
-        variables = env | {"CARGO_MANIFEST_DIR": str(directory), "ASSIZE_TEST_STRICT": "1"}
+        variables = env | {"ASSIZE_TEST_STRICT": "1"}
+        # Cargo runs the examples itself. With this variable, it would compile ring and all its users again.
+        if name != DOCS:
+            variables["CARGO_MANIFEST_DIR"] = str(directory)
+
         start = time.monotonic()
         with tempfile.TemporaryFile() as log:
             codes = [process.run(call, deadline, variables, directory, log, log) for call in calls]
