@@ -168,9 +168,6 @@ fn false_attestations_are_detected() {
     let trapping_action = attest_false_output(&mallory, |store| {
         store_action(store, &program_with_body("unreachable"))
     });
-    let looping_action = attest_false_output(&mallory, |store| {
-        store_action(store, &program_with_body("(loop $l (br $l))"))
-    });
     let growing_program = "(loop $l (drop (memory.grow (i32.const 100))) (br $l))";
     let growing_action = attest_false_output(&mallory, |store| {
         store_action(store, &program_with_body(growing_program))
@@ -195,7 +192,7 @@ fn false_attestations_are_detected() {
     let mallory = mallory.start();
 
     let bob = machine(&[("alice", &alice), ("mallory", &mallory)]);
-    let output = bob.sandbox.run(["watch", "--once", "--seconds", "5", "--memory", "64"]);
+    let output = bob.sandbox.run(["watch", "--once", "--seconds", "300", "--memory", "64"]);
     assert_eq!(output.code, 0, "{}", output.err);
     let assert_message = |text: &str| assert!(output.err.contains(text), "{text}\n{}", output.err);
     assert_message(&format!("✘ a {a}: agrees with alice; differs from mallory"));
@@ -206,7 +203,6 @@ fn false_attestations_are_detected() {
         "✘ {failing_action} fails: step 1 (`program`) exited with code 7 (signed)"
     ));
     assert_message(&format!("✘ {trapping_action} fails: step 1 (`program`) trapped: "));
-    assert_message(&format!("! {looping_action} is refused: timed out after 5 s"));
     assert_message(&format!(
         "! {growing_action} is refused: step 1 (`program`) reached the memory limit of"
     ));
@@ -224,9 +220,16 @@ fn false_attestations_are_detected() {
     assert_eq!(own.lines().count(), 5, "{own}");
     assert!(own.contains(&format!("{failing_action} failed in step 1 with exit code 7")), "{own}");
     assert!(own.contains(&format!("{trapping_action} failed in step 1 with a trap")), "{own}");
+
+    // Only this run has a short time limit, which any action could reach on a busy machine.
+    let looping_action = attest_false_output(&mallory, |store| {
+        store_action(store, &program_with_body("(loop $l (br $l))"))
+    });
     // A second run signs nothing new. The attested failure does not cause the action to be
     // accepted.
-    bob.sandbox.ok(["watch", "--once", "--seconds", "1", "--memory", "64"]);
+    let second = bob.sandbox.run(["watch", "--once", "--seconds", "1", "--memory", "64"]);
+    let timed_out = format!("! {looping_action} is refused: timed out after 1 s");
+    assert!(second.code == 0 && second.err.contains(&timed_out), "{}", second.err);
     assert_eq!(bob.sandbox.ok(["attest", "list", "self"]).lines().count(), 5);
     assert_eq!(bob.sandbox.run(["why", &failing_action.to_string()]).code, 10);
     let rebuilt = bob.sandbox.run(["attest", "rebuild", &failing_action.to_string()]);
