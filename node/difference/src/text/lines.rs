@@ -167,9 +167,7 @@ mod tests {
         let (a, b) = (0x9e37_79b9_7f4a_7c15, 0xd1b5_4a32_d192_ed03);
         let check = |name: &str, left: &dyn Fn(u64) -> u64, right: &dyn Fn(u64) -> u64| {
             let text = |line: &dyn Fn(u64) -> u64| {
-                (0..10 * PIECE_LINES_MAX as u64)
-                    .map(|n| format!("{}\n", line(n)))
-                    .collect::<Vec<_>>()
+                (0..100_000).map(|n| format!("{}\n", line(n))).collect::<Vec<_>>()
             };
             let (left, right) = (text(left), text(right));
             let (left, right): (Vec<&str>, Vec<&str>) = (
@@ -184,11 +182,11 @@ mod tests {
             assert!(patched == right, "{name}");
         };
         check("every second line", &|n| n * 2, &|n| n * 2 + n % 2);
-        check("reversed", &|n| n, &|n| 10_000 - n);
-        check("permuted", &|n| n, &|n| n * 7919 % 10_000);
+        check("reversed", &|n| n, &|n| 100_000 - n);
+        check("permuted", &|n| n, &|n| n * 7919 % 100_000);
         check("two lines", &|n| mix(n, a, 2), &|n| mix(n, b, 2));
         check("ten lines", &|n| mix(n, a, 10), &|n| mix(n, b, 10));
         check("a thousand lines", &|n| mix(n, a, 1000), &|n| mix(n, b, 1000));
-        check("ten thousand lines", &|n| mix(n, a, 10_000), &|n| mix(n, b, 10_000));
+        check("a hundred thousand lines", &|n| mix(n, a, 100_000), &|n| mix(n, b, 100_000));
     }
 }
