@@ -165,7 +165,9 @@ fn download_works_again_with_new_provider() {
     bob.kill();
     let output = dave.sandbox.run(["fetch", "large"]);
     assert_eq!(output.code, 20, "{}", output.err);
-    assert!(output.err.contains("no reachable peer or mirror has it"), "{}", output.err);
+    // The cause depends on whether the hash table had spread the announcements of Alice and Bob.
+    let causes = ["no reachable peer or mirror has it", "has announced it, but is unreachable"];
+    assert!(causes.iter().any(|cause| output.err.contains(cause)), "{}", output.err);
     // Any peer may provide the archive, whether or not its vote was needed.
     carol.sandbox.build("large");
     dave.sandbox.ok(["fetch", "large"]);
