@@ -4,8 +4,13 @@
 //! link ─▶ version 7 ── admins of 7 and of 8 ──▶ version 8 ─▶ roster, policy, packages
 //! ```
 
+#[doc(hidden)]
+pub mod admission;
+#[doc(hidden)]
+pub mod approvals;
 mod chain;
 mod document;
+mod statements;
 #[doc(hidden)]
 pub mod terms;
 
@@ -63,6 +68,17 @@ pub enum GroupError {
 impl Document {
     /// Adds the members to a user's roster. `own` has this machine's current and earlier keys.
     pub fn extend(&self, user: &Roster, own: &[AttesterKey]) -> Result<Roster, GroupError> {
+        self.extend_until(user, own, self.terms().expires)
+    }
+
+    /// Like [`Document::extend`], with another time at which the members' votes end.
+    #[doc(hidden)]
+    pub fn extend_until(
+        &self,
+        user: &Roster,
+        own: &[AttesterKey],
+        expires: u64,
+    ) -> Result<Roster, GroupError> {
         let members = self.members();
         let is_other =
             |name: &&Name| members.get(name).is_some_and(|member| !own.contains(&member.key));
@@ -77,7 +93,7 @@ impl Document {
             let clash =
                 |error: RosterError| GroupError::Clash { name: name.clone(), source: error.into() };
             let mut member = member.clone();
-            let mut ends = vec![member.until, Some(self.terms().expires)];
+            let mut ends = vec![member.until, Some(expires)];
             if user.get(name).is_some_and(|known| known.key == member.key) {
                 let known = roster.remove(name).map_err(clash)?;
                 member.groups.extend(known.groups);

@@ -288,6 +288,8 @@ pub struct Voters {
     ineligible: BTreeMap<Name, Ineligible>,
     checked_proofs: CheckedProofs,
     as_of: Arc<BTreeMap<Name, u64>>,
+    /// The keys of other voters that sign this machine's executions, such as that of a CI job.
+    own_signers: BTreeSet<AttesterKey>,
 }
 
 /// The voter that a key belongs to.
@@ -380,6 +382,7 @@ impl Voters {
             ineligible,
             checked_proofs: CheckedProofs::default(),
             as_of: Arc::default(),
+            own_signers: BTreeSet::new(),
         }
     }
 
@@ -416,6 +419,13 @@ impl Voters {
     #[must_use]
     pub fn with_checked_proofs(self, checked_proofs: CheckedProofs) -> Self {
         Self { checked_proofs, ..self }
+    }
+
+    /// Adds the keys of other voters that sign this machine's executions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_own_signers(self, own_signers: BTreeSet<AttesterKey>) -> Self {
+        Self { own_signers, ..self }
     }
 
     /// Returns the name of the voter with this key, or `None` if the key is unknown.
@@ -499,15 +509,33 @@ impl Voters {
                     .map(|vote| (position, vote)),
             );
         }
+        let mut ineligible = self.ineligible.clone();
+        if let Some(twin) = self.take_own_twin(&mut votes) {
+            ineligible.insert(roster::self_name(), twin);
+        }
         excluded.sort();
         Claims::new(
             self.voter_index.clone(),
             votes,
             excluded,
-            self.ineligible.clone(),
+            ineligible,
             unknown_keys.len(),
             self.as_of.clone(),
         )
+    }
+
+    /// Removes the vote of `self` if another voter has signed the same execution, and says why.
+    fn take_own_twin(&self, votes: &mut Vec<(usize, CountedVote)>) -> Option<Ineligible> {
+        let is_signer =
+            |vote: &CountedVote| vote.key.is_some_and(|key| self.own_signers.contains(&key));
+        let (signer, twin) = votes.iter().find(|(_, vote)| is_signer(vote))?;
+        let other = self.voter_index.name(*signer).clone();
+
+        let own = self.voter_index.position(&roster::self_name()).filter(|own| own != signer)?;
+        let index =
+            votes.iter().position(|(voter, vote)| *voter == own && vote.outputs == twin.outputs)?;
+        votes.remove(index);
+        Some(Ineligible::SameAs { other })
     }
 
     /// Returns the outputs and the vote of a claim, or the reason why the claim does not count.

@@ -13,12 +13,13 @@
 //! Three features are deliberately left out: weights, negation, and percentages of the voters that
 //! have voted. Without negation, a satisfied rule stays satisfied when another voter agrees.
 
+mod agreed;
 mod compile;
 mod rule;
 #[doc(hidden)]
 pub mod words;
 
-use std::{fmt, ops::Index, time::Duration};
+use std::{collections::BTreeSet, fmt, ops::Index, time::Duration};
 
 use protocol::{glob::Glob, name::Name};
 use serde::Serialize;
@@ -137,6 +138,9 @@ pub struct Policy {
     /// Maximum age of a voter's feed.
     fresh: Option<Duration>,
     now: u64,
+    agreed: Option<Box<agreed::Agreed>>,
+    /// `true` if an execution on this machine is only a vote, and does not replace the rule.
+    is_binding: bool,
 }
 
 /// A note for the policy's owner about something that may be unintended, but is not an error.
@@ -350,8 +354,16 @@ pub enum PolicyFault {
 }
 
 /// Identifies the part of a policy that applies to a package.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PolicySection {
+    current: Part,
+    /// The part of the agreed rule, if there is one.
+    agreed: Part,
+}
+
+/// The indexes of an override and of an exemption.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Part {
     overriding: Option<usize>,
     exemption: Option<usize>,
 }
@@ -412,17 +424,30 @@ impl Policy {
     /// changes the description only when a voter, a feed or an exemption expires.
     pub fn conditions(&self, voters: &Voters) -> String {
         let since = self.fresh.map_or(u64::MAX, |age| self.now.saturating_sub(age.as_secs()));
-        format!("{:?} {:?}", Self { now: 0, ..self.clone() }, voters.without_times(since))
+        let mut timeless = Self { now: 0, ..self.clone() };
+        let agreed = timeless.agreed.as_mut().map(|agreed| {
+            let conditions = agreed.policy.conditions(voters);
+            agreed.policy.now = 0;
+            conditions
+        });
+        format!("{timeless:?} {:?} {agreed:?}", voters.without_times(since))
     }
 
     /// Returns the part of the policy that applies to a package. The first exemption whose pattern
     /// matches sets the rule. Everything else comes from the first override whose pattern matches
     /// or, if there is none, from the general part.
     pub fn for_package(&self, package: &Name) -> PackagePolicy<'_> {
+        let agreed = self.agreed.as_ref().map(|agreed| agreed.policy.part(package));
+        let section =
+            PolicySection { current: self.part(package), agreed: agreed.unwrap_or_default() };
+        PackagePolicy { policy: self, section }
+    }
+
+    fn part(&self, package: &Name) -> Part {
         let package = package.as_str().as_bytes();
         let exemption = self.exemptions.iter().position(|e| e.package.matches(package));
         let overriding = self.overrides.iter().position(|o| o.package.matches(package));
-        PackagePolicy { policy: self, section: PolicySection { overriding, exemption } }
+        Part { overriding, exemption }
     }
 
     /// Returns `true` if any part of the policy requires [`ProofRule::Known`]. The verdict then
@@ -430,6 +455,7 @@ impl Policy {
     pub fn needs_checked_proofs(&self) -> bool {
         let terms = std::iter::once(&self.terms).chain(self.overrides.iter().map(|o| &o.terms));
         terms.map(|terms| terms.execution_proof).any(|proof| proof == ProofRule::Known)
+            || self.agreed.as_ref().is_some_and(|agreed| agreed.policy.needs_checked_proofs())
     }
 
     /// Returns the voters that could vote, but whose feeds are older than the policy allows.
@@ -485,7 +511,10 @@ impl Policy {
         std::iter::once((None, None)).chain(overrides).chain(exemptions).map(
             |(overriding, exemption)| PackagePolicy {
                 policy: self,
-                section: PolicySection { overriding, exemption },
+                section: PolicySection {
+                    current: Part { overriding, exemption },
+                    agreed: Part::default(),
+                },
             },
         )
     }
@@ -507,14 +536,44 @@ impl Policy {
     }
 }
 
+#[doc(hidden)]
+impl Policy {
+    /// Returns a policy that this machine's own executions must satisfy too.
+    #[must_use]
+    pub fn binding(self) -> Self {
+        Self { is_binding: true, ..self }
+    }
+
+    /// Returns a policy under which votes count however old their feeds are.
+    #[must_use]
+    pub fn ageless(mut self) -> Self {
+        self.fresh = None;
+        self.agreed.iter_mut().for_each(|agreed| agreed.policy.fresh = None);
+        self
+    }
+
+    /// Returns the number of independent parties among some voters.
+    pub fn count_operators<'n>(&self, voters: impl IntoIterator<Item = &'n Name>) -> usize {
+        let known = voters.into_iter().filter_map(|name| self.voters.voter(name));
+        BTreeSet::from_iter(known.map(|voter| &self.voters[&voter].operator)).len()
+    }
+}
+
 impl<'p> PackagePolicy<'p> {
+    pub(crate) fn is_binding(&self) -> bool {
+        self.policy.is_binding
+    }
+
     fn terms(&self) -> &'p Terms {
-        self.section.overriding.map_or(&self.policy.terms, |n| &self.policy.overrides[n].terms)
+        self.section
+            .current
+            .overriding
+            .map_or(&self.policy.terms, |n| &self.policy.overrides[n].terms)
     }
 
     /// Returns the rule for the package.
     pub fn rule(&self) -> &'p Rule {
-        match self.section.exemption {
+        match self.section.current.exemption {
             Some(n) => &self.policy.exemptions[n].rule,
             None => &self.terms().rule,
         }
@@ -542,16 +601,17 @@ impl<'p> PackagePolicy<'p> {
 
     /// Returns the preset that the rule comes from, if any.
     pub fn preset(&self) -> Option<Preset> {
-        if self.section.exemption.is_some() { None } else { self.terms().preset }
+        if self.section.current.exemption.is_some() { None } else { self.terms().preset }
     }
 
     /// Returns the part of the policy that the rule comes from.
     pub fn source(&self) -> RuleSource {
-        if let Some(exemption) = self.section.exemption.map(|n| &self.policy.exemptions[n]) {
+        if let Some(exemption) = self.section.current.exemption.map(|n| &self.policy.exemptions[n])
+        {
             let (package, until) = (exemption.package.as_str().into(), exemption.until.clone());
             return RuleSource::Exemption { package, until, why: exemption.why.clone() };
         }
-        match self.section.overriding {
+        match self.section.current.overriding {
             Some(index) => RuleSource::Override {
                 index,
                 package: self.policy.overrides[index].package.as_str().into(),
@@ -563,7 +623,7 @@ impl<'p> PackagePolicy<'p> {
     /// Returns the pattern of the override that applies, if any. If an exemption also applies, the
     /// override sets only the effect of dissent and the requirement for execution proofs.
     pub fn overriding(&self) -> Option<&'p str> {
-        self.section.overriding.map(|n| self.policy.overrides[n].package.as_str())
+        self.section.current.overriding.map(|n| self.policy.overrides[n].package.as_str())
     }
 
     pub(crate) fn voters(&self) -> &'p VoterTable {

@@ -246,7 +246,16 @@ pub fn outputs<K: OutputLookup>(
     let has_names = |own: &Execution| names.is_none_or(|names| names.iter().eq(own.outputs.keys()));
     let own = lookup.execution(action)?.filter(has_names);
     let claims = voters.claims(action, names, &known_claims, own.as_ref());
-    let verdict = judge(&claims, package_policy);
+    let mut verdict = judge(&claims, package_policy);
+    let own = if package_policy.is_binding() {
+        // Outputs that this machine has refuted are not delivered under any rule.
+        if verdict.accepted().zip(own).is_some_and(|(accepted, own)| *accepted != own.outputs) {
+            verdict.outcome = Outcome::Disputed;
+        }
+        None
+    } else {
+        own
+    };
     let known = match (own, &verdict.outcome) {
         (Some(own), _) => Some((own.outputs, OutputSource::Local)),
         (None, Outcome::Accepted { outputs }) => Some((outputs.clone(), OutputSource::Quorum)),

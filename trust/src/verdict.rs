@@ -176,7 +176,9 @@ pub enum VoterStatus {
 /// outside the policy's roster are ignored.
 pub fn decide(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Outcome {
     let evaluation = Evaluation::new(claims, package_policy);
-    evaluation.outcome(&evaluation.sides())
+    let sides = evaluation.sides();
+    let outcome = evaluation.outcome(&sides);
+    if evaluation.objection(&sides, &outcome).is_some() { Outcome::Pending } else { outcome }
 }
 
 /// Like [`decide`], but also returns the reasons.
@@ -184,12 +186,23 @@ pub fn judge(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Verdict {
     let evaluation = Evaluation::new(claims, package_policy);
     let sides = evaluation.sides();
     let outcome = evaluation.outcome(&sides);
+    let objection = evaluation.objection(&sides, &outcome);
+    let outcome = if objection.is_some() { Outcome::Pending } else { outcome };
     let accepted = matches!(outcome, Outcome::Accepted { .. });
-    let rule = evaluation.rule_status(package_policy.rule(), sides.first().map(|tally| tally.side));
+
+    // The reasons are those of the rule that has the last word.
+    let deciding = objection.as_ref().unwrap_or(&evaluation);
+    let deciding_rule = deciding.package_policy.rule();
+    let mut rule = deciding.rule_status(deciding_rule, sides.first().map(|tally| tally.side));
     let mut missing = BTreeSet::new();
     if !accepted {
-        collect_missing(package_policy.rule(), &rule, &mut missing);
+        collect_missing(deciding_rule, &rule, &mut missing);
     }
+    if objection.is_some() {
+        rule.rule.push_str(" (the last agreed rule)");
+        missing.retain(|voter| deciding.votes[voter.position()] != VoteState::Expired);
+    }
+
     let reasoning = Reasoning {
         source: package_policy.source(),
         preset: package_policy.preset(),
@@ -198,7 +211,7 @@ pub fn judge(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Verdict {
         alarm: accepted && sides.len() > 1 && package_policy.dissent() == Dissent::Alarm,
         sides: evaluation.describe_sides(&sides),
         rule,
-        missing: missing.into_iter().cloned().collect(),
+        missing: missing.into_iter().map(|voter| voter.name().clone()).collect(),
         excluded: claims.excluded.clone(),
         unknown_keys: claims.unknown_keys,
     };
@@ -208,7 +221,7 @@ pub fn judge(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Verdict {
 /// The votes on an action, and the policy that applies to that action.
 struct Evaluation<'a> {
     claims: &'a Claims,
-    package_policy: &'a PackagePolicy<'a>,
+    package_policy: PackagePolicy<'a>,
     /// The vote of each voter that rules may name, indexed by voter position.
     votes: Vec<VoteState>,
 }
@@ -242,20 +255,32 @@ struct SideTally {
 }
 
 impl<'a> Evaluation<'a> {
-    fn new(claims: &'a Claims, package_policy: &'a PackagePolicy<'a>) -> Self {
+    fn new(claims: &'a Claims, package_policy: &PackagePolicy<'a>) -> Self {
+        let index = &package_policy.voters().voter_index;
+        let same_index = claims.voter_index == *index;
+        Self::with_seats(claims, *package_policy, |vote| {
+            let position = claims.compact_votes[vote].position;
+            if same_index {
+                Some(position)
+            } else {
+                index.position(claims.voter_index.name(position))
+            }
+        })
+    }
+
+    /// `seat` returns the position in the policy of the voter that has cast a vote.
+    fn with_seats(
+        claims: &'a Claims,
+        package_policy: PackagePolicy<'a>,
+        seat: impl Fn(usize) -> Option<usize>,
+    ) -> Self {
         let voters = package_policy.voters();
         let state = |(_, member): (_, &VoterInfo)| {
             if member.expired { VoteState::Expired } else { VoteState::NoVote }
         };
         let mut votes: Vec<_> = voters.iter().map(state).collect();
-        let same_index = claims.voter_index == voters.voter_index;
         for (n, vote) in claims.compact_votes.iter().enumerate() {
-            let position = if same_index {
-                Some(vote.position)
-            } else {
-                voters.voter_index.position(claims.voter_index.name(vote.position))
-            };
-            let Some(position) = position.filter(|seat| votes[*seat] == VoteState::NoVote) else {
+            let Some(position) = seat(n).filter(|seat| votes[*seat] == VoteState::NoVote) else {
                 continue;
             };
             // This machine does not need proofs of its own executions.
@@ -327,6 +352,20 @@ impl<'a> Evaluation<'a> {
             }
             (0, _) => Outcome::Pending,
         }
+    }
+
+    /// Returns the votes under the group's agreed rule, if they do not satisfy it for outputs that the
+    /// current rule accepts (SPEC §24.6).
+    fn objection(&self, sides: &[SideTally], outcome: &Outcome) -> Option<Self> {
+        let (Outcome::Accepted { .. }, Some(winner)) = (outcome, sides.first()) else {
+            return None;
+        };
+        let (agreed, part) = self.package_policy.agreed()?;
+        let seat = |vote: usize| agreed.position(self.claims.vote_at(vote).key.as_ref());
+        let votes = Self::with_seats(self.claims, part, seat);
+
+        let is_met = part.rule().met(part.voters(), &|voter| votes.agrees(voter, winner.side));
+        (!is_met).then_some(votes)
     }
 
     fn agrees(&self, voter: &Voter, side: usize) -> Option<Agreement<'a>> {
@@ -430,11 +469,11 @@ impl<'a> Evaluation<'a> {
 
 /// Collects the voters that can vote but have not voted yet, from the parts of a rule that are not
 /// satisfied.
-fn collect_missing<'r>(rule: &'r Rule, status: &RuleStatus, missing: &mut BTreeSet<&'r Name>) {
+fn collect_missing<'r>(rule: &'r Rule, status: &RuleStatus, missing: &mut BTreeSet<&'r Voter>) {
     match (rule, &status.is) {
         _ if status.met => {}
         (Rule::Voter(voter), RuleDetails::Voter { status: VoterStatus::Nothing, .. }) => {
-            missing.insert(voter.name());
+            missing.insert(voter);
         }
         (Rule::Voter(_), _) => {}
         (Rule::AtLeast(rule), RuleDetails::AtLeast { of, .. }) => {

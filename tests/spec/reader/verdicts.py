@@ -99,6 +99,7 @@ class Claim:
     outputs: tuple
     proof: str
     platform: list
+    key: bytes | None = None
 
 
 def outputs_of(value):
@@ -137,7 +138,7 @@ def claims(case, keys, owner):
         outputs = outputs_of(statement["built"])
         if [output[0] for output in outputs] == ["out"]:
             state = proof_state(statement, by, own, case.get("transcript"), voter in known)
-            found[voter].append(Claim((position, seq), outputs, state, statement.get("platform", PLATFORM)))
+            found[voter].append(Claim((position, seq), outputs, state, statement.get("platform", PLATFORM), by))
     if own:
         found["self"].append(Claim((float("inf"), 0), own, "verified", PLATFORM))
     votes = {}
@@ -145,6 +146,10 @@ def claims(case, keys, owner):
         latest = (min if misread("the earliest of equal claims") else max)(own_claims, key=lambda claim: claim.order)
         if len({claim.outputs for claim in own_claims}) == 1 and latest.proof != "wrong":
             votes[voter] = latest
+    signers = {parse_key(key) for key in case.get("signers", [])}
+    twins = [vote.outputs for voter, vote in votes.items() if voter != "self" and vote.key in signers]
+    if "self" in votes and votes["self"].outputs in twins:
+        del votes["self"]
     return votes
 
 
@@ -160,6 +165,28 @@ def times(case, keys, key):
         matches = (length, entry) == (last["seq"] + 1, "known") or misread("heads of other entries")
         found += [time] if matches and "succeed" not in last else []
     return [time for time in found if time - case["now"] <= limit("times in the future", 3600)]
+
+
+def meets_agreed_rule(case, keys, votes, outputs, is_fresh):
+    """Returns whether the votes for some outputs meet the last agreed rule (SPEC §24.6)."""
+    policy = policy_case(case["agreed"] | {"now": case["now"]})
+    terms = policy.for_package(case["package"])
+    earlier = Voters(policy.roster, parse_key(case["self"]), keys, case["now"])
+    support = {}
+    for voter, vote in votes.items():
+        name = earlier.owner.get(vote.key, [None])[0] if vote.key else "self"
+        if misread("agreed members by their names"):
+            name = voter
+        counts = voter == "self" or vote.proof in SUFFICIENT[terms.proof] and (not policy.fresh or is_fresh(voter, policy.fresh))
+        if vote.outputs == outputs and counts and name not in earlier.ineligible:
+            support[name] = vote
+
+    def value_of(voter, attribute):
+        if attribute == "operator":
+            return policy.roster.operator(voter)
+        return support[voter].platform[("engine", "arch", "os").index(attribute)]
+
+    return met(terms.rule, support.keys(), value_of)
 
 
 def verdict(case):
@@ -178,9 +205,9 @@ def verdict(case):
         exempt = voter == "self" and not misread("proofs of `self`")
         return exempt or votes[voter].proof in SUFFICIENT[terms.proof]
 
-    def is_fresh(voter):
+    def is_fresh(voter, fresh=policy.fresh):
         chain = [key for key, owner in who.owner.items() if owner[0] == voter]
-        maximum = policy.fresh - misread("stale at the exact age")
+        maximum = fresh - misread("stale at the exact age")
         return any(case["now"] - time <= maximum for key in chain for time in times(case, keys, key))
 
     stale = {voter for voter in votes if policy.fresh and voter != "self" and not is_fresh(voter)}
@@ -199,6 +226,8 @@ def verdict(case):
     if sum(met(terms.rule, support, value_of) for support in sides.values()) > 1:
         return ["disputed"]
     if len(winners) == 1 and (len(sides) == 1 or terms.dissent != "hold"):
+        if "agreed" in case and not meets_agreed_rule(case, keys, votes, winners[0], is_fresh):
+            return ["pending"]
         return ["accepted", *(f"{name} {nar} {size}" for name, nar, size in winners[0])]
     if winners:
         return ["disputed"]

@@ -1,11 +1,6 @@
-//! The versions that a machine has adopted, and the members' acknowledgements (SPEC §24.2, §24.3).
+//! The versions that a machine has adopted (SPEC §24.2).
 
-use protocol::{
-    id::{GroupId, bare},
-    name::Name,
-    release::Release,
-    statement::Body,
-};
+use protocol::id::GroupId;
 use serde::{Deserialize, Serialize};
 
 use super::{Document, GroupError};
@@ -59,36 +54,5 @@ impl Chain {
     pub fn lacks(&self, version: &Acknowledgement) -> bool {
         version.number >= self.0[0].terms().number
             && self.0.iter().all(|known| known.acknowledgement() != *version)
-    }
-}
-
-impl Document {
-    /// Returns the number and the hash of this version.
-    pub fn acknowledgement(&self) -> Acknowledgement {
-        Acknowledgement { number: self.terms().number, id: self.id() }
-    }
-
-    /// Returns the name of the releases that acknowledge this group's versions.
-    pub fn release_name(&self) -> Name {
-        Name::new(format!("group-{:.16}", bare(&self.first()))).expect("base32 is valid in a name")
-    }
-
-    /// Returns the statement that acknowledges this version.
-    pub fn acknowledge(&self) -> Body {
-        Body::Release(Box::new(Release {
-            name: self.release_name(),
-            version: Name::new(self.terms().number.to_string()).expect("a number is a valid name"),
-            description: self.id().to_string(),
-            source: self.packages(u64::MAX).archive(),
-            package: None,
-        }))
-    }
-
-    /// Returns the version of this group that a statement acknowledges, if any.
-    pub fn acknowledged_by(&self, body: &Body) -> Option<Acknowledgement> {
-        let Body::Release(release) = body else { return None };
-        let number = release.version.as_str().parse().ok()?;
-        let id = release.description.parse().ok()?;
-        (release.name == self.release_name()).then_some(Acknowledgement { number, id })
     }
 }

@@ -258,7 +258,17 @@ impl<'a> Compiler<'a> {
         };
         let fresh = policy.get("fresh").map(age).transpose()?;
         let Self { voters, notes, now, .. } = self;
-        Ok(Policy { terms, overrides, exemptions, voters, notes, fresh, now })
+        Ok(Policy {
+            terms,
+            overrides,
+            exemptions,
+            voters,
+            notes,
+            fresh,
+            now,
+            agreed: None,
+            is_binding: false,
+        })
     }
 
     /// Reads the named rules. Each must be valid, even if it is not used.

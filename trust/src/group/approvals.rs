@@ -1,0 +1,109 @@
+//! Decides which version of a group has the last agreed rule (SPEC §24.6).
+//!
+//! The admins alone can sign a version with other members. A machine therefore keeps the rule of its
+//! link beside the current one, until enough members of that rule have approved the change.
+
+use std::collections::BTreeSet;
+
+use protocol::{key::AttesterKey, name::Name};
+
+use super::{Acknowledgement, Chain, Document};
+use crate::{
+    key_status::KeyStatuses,
+    ledger::Voters,
+    policy::Policy,
+    roster::{Attester, Roster},
+};
+
+/// A statement in which a member approves the rule of a version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Approval {
+    /// The key that has signed the statement.
+    pub key: AttesterKey,
+    /// Sequence number of the statement.
+    pub seq: u64,
+    /// The approved version.
+    pub version: Acknowledgement,
+}
+
+#[doc(hidden)]
+impl Document {
+    /// Returns `true` if both versions have the same members and the same policy.
+    pub fn has_same_rule(&self, other: &Self) -> bool {
+        fn without_notes(members: &Roster) -> impl Iterator<Item = (&Name, Attester)> {
+            members.iter().map(|(name, member)| (name, Attester { note: None, ..member.clone() }))
+        }
+        self.terms().policy == other.terms().policy
+            && without_notes(self.members()).eq(without_notes(other.members()))
+    }
+}
+
+#[doc(hidden)]
+impl Chain {
+    /// Returns a version, if this chain has it.
+    pub fn find(&self, version: &Acknowledgement) -> Option<&Document> {
+        self.versions().iter().find(|known| known.acknowledgement() == *version)
+    }
+
+    /// Returns the last version whose rule is agreed, given that the rule of `agreed` is.
+    pub fn last_agreed<'c>(
+        &'c self,
+        mut agreed: &'c Document,
+        approvals: &[Approval],
+        statuses: &KeyStatuses,
+        now: u64,
+    ) -> &'c Document {
+        // While members review a change, the admins may publish further sets under the same rule.
+        for run in self.since(agreed).chunk_by(Document::has_same_rule) {
+            let last = run.last().expect("a chunk is not empty");
+            let is_about_run = |approval: &&Approval| {
+                run.iter().any(|version| version.acknowledgement() == approval.version)
+            };
+
+            if last.has_same_rule(agreed)
+                || is_quorum(agreed, approvals.iter().filter(is_about_run), statuses, now)
+            {
+                agreed = last;
+            }
+        }
+        agreed
+    }
+
+    /// Returns the last version with another rule than the current one, if there is one.
+    pub fn before_current_rule(&self) -> Option<&Document> {
+        self.versions().iter().rfind(|version| !version.has_same_rule(self.current()))
+    }
+
+    /// Returns the keys that `first` or a later version lists, and the current version does not.
+    /// Their feeds may have approvals and successions.
+    pub fn former_members(&self, first: &Document) -> BTreeSet<AttesterKey> {
+        let members = self.since(first).iter().flat_map(|version| version.members().iter());
+        let keys = members.map(|(_, member)| member.key);
+        keys.filter(|key| self.current().member(&[*key]).is_none()).collect()
+    }
+
+    /// Returns `first` and all later versions.
+    pub fn since(&self, first: &Document) -> &[Document] {
+        let versions = self.versions();
+        let is_earlier = |version: &Document| version.terms().number < first.terms().number;
+        &versions[versions.partition_point(is_earlier)..]
+    }
+}
+
+/// Returns `true` if the valid ones of these approvals satisfy the rule of `agreed`.
+fn is_quorum<'a>(
+    agreed: &Document,
+    approvals: impl Iterator<Item = &'a Approval>,
+    statuses: &KeyStatuses,
+    now: u64,
+) -> bool {
+    let voters = Voters::new(agreed.members(), None, statuses, now);
+    let is_valid = |approval: &&Approval| {
+        statuses.get(&approval.key).is_none_or(|status| status.invalidation(approval.seq).is_none())
+    };
+    let approvers = approvals.filter(is_valid).filter_map(|approval| voters.name_of(&approval.key));
+    let approvers = approvers.filter(|name| !voters.ineligible().contains_key(*name)).collect();
+
+    Policy::compile(&agreed.terms().policy, agreed.members(), now)
+        .is_ok_and(|policy| policy.is_met_by(&approvers))
+}
