@@ -6,7 +6,9 @@ local assize = import 'assize.libsonnet';
 {
   // The tools with which all builds begin. stage0/README.md is their manual.
   stage0:: {
-    [name]: assize.source('stage0/seeds/%s.wasm' % name)
+    [name]: assize.source('stage0/seeds/%s.wasm' % name) {
+      prebuilt:: 'Compiled by the Assize project; `.ci/prove tests/seeds` repeats that',
+    }
     for name in ['files', 'graft', 'hasten', 'includes', 'unpack', 'validate', 'wat']
   },
 

@@ -1,16 +1,17 @@
 // clang and wasm-ld for wasm32-wasip1 in one WebAssembly module, and the C library to link with.
 // Both packages come from one download.
 function(assize, stage0, tools)
+  local origin = 'The code is compiled by YoWASP';
   local archive = assize.fetch({
     npm: '@yowasp/clang@22.0.0-git20542-10',
     hash: 'sha512-V31/z9GrJECKeACTDUyvg2llbEUiFi3bxtL5HSg7H/6sydSxdI/AoVAD9F5ozrfLjotWl0B9rghR87m+DUM/zg==',
-  });
+  }) { prebuilt:: origin };
   local release = assize.package {
     version:: '22.0.0-git20542',
     license:: 'Apache-2.0 WITH LLVM-exception',
     homepage:: 'https://llvm.org',
     updates:: 'npm:@yowasp/clang',
-    prebuilt:: 'The code is compiled by YoWASP',
+    prebuilt:: origin,
   };
   local llvm(name) =
     { name: name, version: release.version, license: release.license, purl: 'pkg:generic/%s@%s' % [name, self.version] };

@@ -61,7 +61,12 @@ function(assize, packages)
 
     // Each tool is a module, or the file `module` of a derivation.
     toolchain:: {
-      [name]: { input: assize.fetch({ name: file } + (import 'files.json')[file]), module: '' }
+      [name]: {
+        input: assize.fetch({ name: file } + (import 'files.json')[file]) {
+          prebuilt:: "Compiled by the Assize project with Debian's Go; `assize bootstrap go` repeats that",
+        },
+        module: '',
+      }
       for name in toolNames
       for file in ['go-%s-%s.wasm' % [name, version]]
     },

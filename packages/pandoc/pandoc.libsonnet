@@ -13,7 +13,9 @@ function(assize, packages) assize.package {
   prebuilt:: 'The module is compiled by the pandoc project',
   src:: packages.sources.of(this, tools.unpack({
     name: 'pandoc-npm',
-    archive: assize.fetch({ npm: 'pandoc-wasm@1.1.0', hash: 'sha256-aTv3bCNlJUN4UAojcKWZXr61+Fkkh4Tqgn62h4eGFKI=' }),
+    archive: assize.fetch({ npm: 'pandoc-wasm@1.1.0', hash: 'sha256-aTv3bCNlJUN4UAojcKWZXr61+Fkkh4Tqgn62h4eGFKI=' }) {
+      prebuilt:: this.prebuilt,
+    },
     strip: 2,
     only: ['pandoc.wasm'],
   })),

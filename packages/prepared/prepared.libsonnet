@@ -12,6 +12,7 @@ function(assize, packages) {
   output(name, recipe, components)::
     local download = assize.fetch({ name: name, archive: pins[name].archive, hash: pins[name].hash }) {
       billOfMaterials:: { isComplete: true, components: components },
+      prebuilt:: 'Built by the Assize project; `packages/prepared/rebuild` repeats that',
     };
     if name in pins && pins[name].recipe == recipe.drv then copy(name, download, '/in/from') else recipe,
 

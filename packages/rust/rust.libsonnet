@@ -4,6 +4,10 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
     local license = 'MIT OR Apache-2.0',
     local libc = { purl: 'pkg:generic/wasi-libc', license: 'MIT AND BSD-2-Clause AND CC0-1.0' },
     local hasLibc = std.member(['rust-std-1.95.0.tar', 'rust-std-wasip2-1.95.0.tar'], name),
+    prebuilt::
+      if std.endsWith(name, '.wasm') then 'Compiled by the Assize project with the official rustc; `assize bootstrap rust` repeats that'
+      else if std.endsWith(name, '-src-1.95.0.tar') then null
+      else 'Compiled by the Rust project',
     billOfMaterials:: {
       isComplete: true,
       components: [

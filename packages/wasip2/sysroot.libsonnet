@@ -87,4 +87,4 @@ function(assize, packages)
         ],
       },
     ],
-  })
+  }) { prebuilt:: 'The object `wasip2_component_type.o` is compiled by the wasi-libc project' }

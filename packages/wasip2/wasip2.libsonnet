@@ -3,7 +3,9 @@ function(assize, packages)
   local tools = packages.tools, files = packages.unix.files;
   local npm(name, version, hash, file) = packages.sources.describe(tools.unpack({
     name: name,
-    archive: assize.fetch({ npm: '@bytecodealliance/%s@%s' % [name, version], hash: hash }),
+    archive: assize.fetch({ npm: '@bytecodealliance/%s@%s' % [name, version], hash: hash }) {
+      prebuilt:: 'Compiled by the Bytecode Alliance',
+    },
     strip: 2,
     only: [file],
   }), { license: 'Apache-2.0 WITH LLVM-exception' });

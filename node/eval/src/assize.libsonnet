@@ -722,7 +722,7 @@ local package = {
   '$text': this.build['$text'],
   drv:: (this.build { '$assize':: this['$assize'] }).drv,
   outputs:: this.build.outputs,
-  out:: this.build.out { billOfMaterials:: this.billOfMaterials },
+  out:: this.build.out { billOfMaterials:: this.billOfMaterials, prebuilt:: get(this, 'prebuilt', null) },
 };
 
 {

@@ -1,5 +1,5 @@
-//! The field `billOfMaterials` of handles. It says what the graph of derivations cannot show, and
-//! changes no hash.
+//! The fields `billOfMaterials` and `prebuilt` of handles. They say what the graph of derivations cannot
+//! show, and change no hash.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -39,6 +39,12 @@ pub struct Note {
     pub is_complete: bool,
     /// The inputs that leave nothing in the outputs.
     pub tools: BTreeSet<Name>,
+    /// The origin of the outputs, if they have code that was compiled outside Assize.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prebuilt: Option<String>,
+    /// The same for the sources among the inputs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub prebuilt_sources: BTreeMap<Name, String>,
 }
 
 /// A component, as its author describes it.
@@ -76,6 +82,14 @@ pub(super) struct Declaration {
     pub(super) field: Field,
 }
 
+/// The field `prebuilt` of one handle.
+pub(super) struct Origin {
+    /// The derivation of the handle, or else the one that has the handle's source as `input`.
+    pub(super) node: Rc<dyn Node>,
+    pub(super) input: Option<Name>,
+    pub(super) text: String,
+}
+
 /// The declarations so far.
 #[derive(Default)]
 pub(super) struct Pending {
@@ -84,6 +98,7 @@ pub(super) struct Pending {
     pub(super) sources: Vec<(Rc<dyn Node>, ObjValue)>,
     /// The inputs that are tools, each after the derivation that has it.
     pub(super) tools: Vec<(Rc<dyn Node>, Name)>,
+    pub(super) origins: Vec<Origin>,
 }
 
 impl Pending {
@@ -109,6 +124,13 @@ impl Pending {
             if let Some(id) = user.id() {
                 notes.entry(id).or_default().tools.insert(input.clone());
             }
+        }
+        for Origin { node, input, text } in &self.origins {
+            let Some(note) = node.id().map(|id| notes.entry(id).or_default()) else { continue };
+            match input {
+                Some(input) => note.prebuilt_sources.insert(input.clone(), text.clone()),
+                None => note.prebuilt.replace(text.clone()),
+            };
         }
         Notes { derivations: notes, vendored: BTreeMap::new() }
     }

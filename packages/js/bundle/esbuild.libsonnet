@@ -43,7 +43,7 @@ function(assize, packages, node)
       assert hash != null :
              ('js.bundle: these packages know no build of esbuild %s for WebAssembly; ' % version) +
              "set `hashes: { '%s': 'HASH' }` to the output of `npm view %s dist.integrity`" % [location, location];
-      local tarball = assize.fetch({ npm: location, hash: hash });
+      local tarball = assize.fetch({ npm: location, hash: hash }) { prebuilt:: 'Compiled by the esbuild project' };
       local release = packages.tools.unpack({ name: 'esbuild', archive: tarball, strip: 1, only: ['esbuild.wasm'] });
       // `assize verify` recognizes the compiler of a build by its download.
       { esbuild: assize.asTool(if name == wasi then release else asPlugin(release)), compiler: assize.asTool(tarball) },

@@ -1,15 +1,15 @@
-//! Reads the field `billOfMaterials` of handles into the session's notes.
+//! Reads the fields `billOfMaterials` and `prebuilt` of handles into the session's notes.
 
 use std::rc::Rc;
 
-use jrsonnet_evaluator::{IStr, ObjValueBuilder, Result, Val};
+use jrsonnet_evaluator::{IStr, ObjValue, ObjValueBuilder, Result, Val};
 use protocol::{id::DerivationId, name::Name};
 
 use super::{LazyDerivation, State};
 use crate::{
     Fault, json,
     native::lazy,
-    notes::{Declaration, Node},
+    notes::{Declaration, Node, Origin},
     session::Session,
 };
 
@@ -17,11 +17,16 @@ const FIELD: &str = "billOfMaterials";
 
 thread_local! {
     static INTERNED: IStr = IStr::from(FIELD);
+    static PREBUILT: IStr = IStr::from("prebuilt");
 }
 
-/// Gives the handle of an output the field of its derivation's handle.
+/// Gives the handle of an output the fields of its derivation's handle.
 pub(super) fn inherit(output: Val, from: &Val) -> Val {
-    let name = INTERNED.with(IStr::clone);
+    let names = [&INTERNED, &PREBUILT].map(|name| name.with(IStr::clone));
+    names.into_iter().fold(output, |output, name| inherit_field(output, from, name))
+}
+
+fn inherit_field(output: Val, from: &Val, name: IStr) -> Val {
     let (Val::Obj(object), Val::Obj(from)) = (&output, from.clone()) else { return output };
     if !from.has_field_include_hidden(name.clone()) {
         return output;
@@ -42,7 +47,7 @@ pub(crate) struct Use<'u> {
     pub(super) input: &'u Name,
 }
 
-/// Reads the field of a handle. `node` is the handle's derivation, or `None` for a source.
+/// Reads the fields of a handle. `node` is the handle's derivation, or `None` for a source.
 pub(crate) fn read(
     session: &Session,
     handle: &Val,
@@ -50,6 +55,8 @@ pub(crate) fn read(
     used: Option<Use<'_>>,
 ) -> Result<()> {
     let Val::Obj(handle) = handle else { return Ok(()) };
+    read_prebuilt(session, handle, node, used)?;
+
     let name = INTERNED.with(IStr::clone);
     if !handle.has_field_include_hidden(name.clone()) {
         return Ok(());
@@ -75,6 +82,28 @@ pub(crate) fn read(
     } else if node.is_none() {
         pending.sources.push((user.clone(), handle.clone()));
     }
+    Ok(())
+}
+
+fn read_prebuilt(
+    session: &Session,
+    handle: &ObjValue,
+    node: Option<&Rc<LazyDerivation>>,
+    used: Option<Use<'_>>,
+) -> Result<()> {
+    let name = PREBUILT.with(IStr::clone);
+    if !handle.has_field_include_hidden(name.clone()) {
+        return Ok(());
+    }
+    let Some(Val::Str(origin)) = handle.get(name)? else { return Ok(()) };
+
+    let (node, input) = match (node, used) {
+        (Some(node), _) => (node, None),
+        (None, Some(Use { user, input })) => (user, Some(input.clone())),
+        (None, None) => return Ok(()),
+    };
+    let origin = Origin { node: node.clone(), input, text: origin.to_string() };
+    session.notes.borrow_mut().origins.push(origin);
     Ok(())
 }
 
