@@ -59,6 +59,7 @@ class Store:
     def build(self, name: str) -> tuple[str, str, float]:
         """Builds a package with its check. Returns the hashes of its inputs and of its output, and the CPU time."""
         outputs = self.assize("build", "--all", name)
+        self.check_prebuilt(outputs[0]["attribute"])
         # A name can also stand for a group of packages, which has no contents of its own.
         if outputs[0]["attribute"].strip('"') == name:
             self.record_contents(name)
@@ -73,6 +74,13 @@ class Store:
         if None in used.values():
             seconds = max(seconds, estimate(name) or 0)
         return hash_derivations(outputs), outputs[0]["nar"], seconds
+
+    def check_prebuilt(self, attribute: str) -> None:
+        """Fails if a package runs a binary that is neither built nor declared."""
+        for answer in self.assize("who-can-fool-me", attribute):
+            for prebuilt in answer["prebuiltFiles"]:
+                if prebuilt["origin"] is None:
+                    raise Failure(f"`{attribute}` needs the field `prebuilt` for {', '.join(prebuilt['files'])}")
 
     def record_contents(self, name: str) -> None:
         """Updates what `assize info` shows without an evaluation. Versions would be outdated too soon."""

@@ -67,6 +67,9 @@ fn run(
     let context = crate::context::with_cache(Some(home), cache, false, false)?;
     let profile = context.machine.profile()?.within(generation);
     let (ref name, mut program) = profile.command(generation, name)?;
+    if profile.refuses(&program) {
+        return Err(report::packages::refusal(name.as_str()));
+    }
     program.access.extend(profile.allowed(name, &program)?);
     let cannot_start = |error: LaunchError| {
         let described =

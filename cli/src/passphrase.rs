@@ -1,4 +1,4 @@
-//! Reads the passphrase of this machine's key.
+//! Reads the passphrases of this machine's keys.
 
 use std::{
     path::Path,
@@ -29,22 +29,38 @@ pub(crate) fn passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
     if let Some(known) = &*known {
         return Ok(known.clone());
     }
-    let ask = |prompt| {
-        platform::terminal::ask_secret(prompt, PASSPHRASE_BYTES_MAX).map_err(|error| {
-            CliError::new(Code::Key, format!("cannot read a passphrase from the terminal: {error}"))
-                .hint(format!("set `{PASSPHRASE_FILE}` to the path of a file with the passphrase"))
-        })
-    };
     let line = match std::env::var_os(PASSPHRASE_FILE) {
         Some(path) => file::read(Path::new(&path), PASSPHRASE_BYTES_MAX as u64)?,
-        None if is_new => {
-            let first = ask("new passphrase: ")?;
-            if first != ask("repeat the passphrase: ")? {
-                return Err(CliError::new(Code::Key, "the passphrases differ"));
-            }
-            first
+        None => {
+            let prompt = if is_new { "new passphrase: " } else { "passphrase of the key: " };
+            let hint = format!("set `{PASSPHRASE_FILE}` to the path of a file with the passphrase");
+            ask(prompt, is_new, &hint)?
         }
-        None => ask("passphrase of the key: ")?,
     };
     Ok(known.insert(line).clone())
+}
+
+/// Reads the passphrase of an admin's key. It never comes from [`PASSPHRASE_FILE`], which a node
+/// can read too.
+pub(crate) fn admin_passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
+    let prompt = if is_new { "new passphrase: " } else { "passphrase of the admin's key: " };
+    ask(
+        prompt,
+        is_new,
+        "run the command at a terminal, or add the store's `keys/admin` to ssh-agent",
+    )
+}
+
+fn ask(prompt: &str, is_new: bool, hint: &str) -> Result<Vec<u8>, CliError> {
+    let read = |prompt| {
+        platform::terminal::ask_secret(prompt, PASSPHRASE_BYTES_MAX).map_err(|error| {
+            CliError::new(Code::Key, format!("cannot read a passphrase from the terminal: {error}"))
+                .hint(hint)
+        })
+    };
+    let passphrase = read(prompt)?;
+    if is_new && passphrase != read("repeat the passphrase: ")? {
+        return Err(CliError::new(Code::Key, "the passphrases differ"));
+    }
+    Ok(passphrase)
 }

@@ -155,6 +155,10 @@ impl Frontend for Terminal {
         Ok(passphrase::passphrase(false)?)
     }
 
+    fn admin_passphrase(&self) -> Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
+        Ok(passphrase::admin_passphrase(false)?)
+    }
+
     fn knows_passphrase(&self) -> bool {
         passphrase::has_passphrase_file()
     }

@@ -35,6 +35,8 @@ pub mod supplier;
 pub mod template;
 #[doc(hidden)]
 pub mod tools;
+#[doc(hidden)]
+pub mod trails;
 pub mod watch;
 
 #[doc(inline)]

@@ -40,6 +40,8 @@ pub mod notice;
 #[doc(hidden)]
 pub mod package_name;
 #[doc(hidden)]
+pub mod prebuilt;
+#[doc(hidden)]
 pub mod purpose;
 pub(crate) mod request;
 mod settings;

@@ -13,6 +13,7 @@ mod intoto;
 mod limits;
 mod listening;
 mod locks;
+mod prebuilt;
 mod sets;
 mod snapshots;
 mod spec;

@@ -6,7 +6,7 @@ use protocol::secret::Secret;
 use crate::groups::{club::Club, servers::Host};
 
 /// Lets Alice found a group with her node, and saves the link.
-fn found(options: &str) -> Club {
+pub(crate) fn found(options: &str) -> Club {
     let club = Club::new(Host::plain());
     club.ok(&format!(
         "alice --json group start club --as alice --packages set --yes {options} | field link >link"
@@ -55,6 +55,42 @@ fn private_group_serves_only_the_holders_of_its_current_link() {
     // Depending on the statements that Dave gets in time, the package is pending or absent.
     club.ok("! dave fetch b").has("current link");
     club.ok("join dave; dave fetch b -o b; cat b/text").has("second");
+}
+
+#[test]
+fn new_secret_reaches_members_by_their_keys_and_shuts_out_everyone_else() {
+    let club = found("--private --member bob=$(bob key show) carol=$(carol key show)");
+    club.ok("cp link link.dave; alice node start
+        for who in bob carol dave; do join $who; $who node start; done
+        dave fetch a --wait 300; eventually grep '; 0 left' bob/node.log; dave -q peer invite >dave.ticket");
+
+    club.ok("alice group change --remove carol --yes").has("add `--private` to void it");
+    club.ok("sed -i s/first/later/ set/build.jsonnet
+        alice --json group change --private --packages set --delay 0s --yes | field link >link
+        eventually eval 'bob group show --offline | grep \"version 3\"'
+        join erin; erin fetch a -o a --wait 300; cat a/text")
+        .has("later");
+    club.ok("carol group show").has("club, version 2").lacks("club, version 3");
+
+    // Dave's node cannot get the new version. It must not go on serving the holders of the old link.
+    club.ok("link=$(cat link.dave); old=assize://$(cat dave.ticket)#${link#*#}
+        eventually grep '\"announced\": 3' dave/admission.json
+        eventually eval 'rm -rf job1/group.json; ! job1 join $old --yes'");
+}
+
+#[test]
+fn routine_output_has_no_secret_and_links_name_only_listed_nodes() {
+    let club = found("--private");
+    club.ok("alice node start; join dave; dave node start; dave install app
+        mkdir project; cd project; dave use app --yes");
+    let secret = club.ok("sed 's/.*[.]//' link").text;
+
+    club.ok("alice group show; alice group build; alice node status; alice doctor || true; cat project/assize-tools* || true")
+        .lacks(secret.trim());
+    club.ok("alice group show --link").has(secret.trim());
+    club.ok("alice --json group show | field link").has(secret.trim());
+    let nodes = club.ok("{ dave group show --link; grep -rh assize:// project; } | grep -o 'peer:[a-z2-7]*' | sort -u").text;
+    assert_eq!(nodes.lines().count(), 1, "{nodes}");
 }
 
 #[test]

@@ -2,9 +2,11 @@
 
 mod attacks;
 mod audit;
+mod authority;
 mod dashboard;
 mod demo;
 mod exports;
+mod false_programs;
 mod fetch;
 mod group_audits;
 mod groups;

@@ -6,7 +6,7 @@ use node::{
 };
 use protocol::plain::escape_line;
 
-use crate::{output, releases};
+use crate::{output, prebuilt, releases};
 
 /// Maximum number of listed files that are neither code nor an archive. JSON has all.
 const DATA_SHOWN_MAX: usize = 20;
@@ -22,6 +22,7 @@ pub fn lines(basis: &Basis) -> Vec<String> {
             output::count(hidden, "more file")
         ));
     }
+    lines.extend(prebuilt::lines(&basis.prebuilt));
     lines.extend(basis.uncompiled.iter().map(uncompiled));
     lines
 }

@@ -77,19 +77,7 @@ pub fn all(store: &Store, trust: &TrustState) -> Result<Vec<Finding>, CliError> 
     for built in store.realisations()? {
         suspects.insert(built?.action);
     }
-    examine(store, trust, suspects)
-}
 
-/// Like [`all`], but only with contradicting statements, which needs no search.
-pub fn contradictions(store: &Store, trust: &TrustState) -> Result<Vec<Finding>, CliError> {
-    examine(store, trust, store.disputed_actions()?.into_iter().collect())
-}
-
-fn examine(
-    store: &Store,
-    trust: &TrustState,
-    suspects: BTreeSet<ActionId>,
-) -> Result<Vec<Finding>, CliError> {
     let mut findings = Vec::new();
     for action in suspects {
         let dispute = trust.dispute(&action)?;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use node::{
     attest::news::Obstacle,
-    machine::Standing,
+    machine::{Standing, group::agreement::OpenChange},
     mirror::{Fault, invitation::Invitation},
 };
 use protocol::{key::AttesterKey, name::Name, plain::escape_line, secret::Secret};
@@ -19,6 +19,7 @@ use trust::{
 };
 
 use crate::{
+    agreement,
     exit::{CliError, Code, remedy},
     output::{self, Line, Style, count, list},
     policy,
@@ -147,9 +148,26 @@ pub fn changes(old: &Document, new: &Document) -> Vec<String> {
     lines
 }
 
+/// Lists the members and the parts of the policy that differ between two versions.
+#[doc(hidden)]
+pub fn rule_changes(OpenChange { agreed, current, .. }: &OpenChange) -> Vec<String> {
+    let mut lines = changes(agreed, current);
+    lines.retain(|line| ["member", "policy"].iter().any(|fact| line[2..].starts_with(fact)));
+    lines
+}
+
+/// Describes the rule that outputs must satisfy beside the current one.
+#[doc(hidden)]
+pub fn agreed_rule(agreed: &Document) -> Vec<String> {
+    let number = agreed.terms().number;
+    let rules = rules(agreed).into_iter();
+    rules.map(|rule| format!("agreed    in version {number}: {rule}")).collect()
+}
+
 /// Lists the parties that could deceive a user of the group.
 pub fn exposure(document: &Document, policy: &Policy) -> Vec<String> {
     let mut lines = vec!["These could deceive you:".into(), format!("  {}", Admins::new(document))];
+    lines.push("  the makers of the prebuilt files in the set, such as compilers".into());
     let mut safe = Vec::new();
     for part in policy.package_policies() {
         let packages = policy::packages(&part);
@@ -258,6 +276,7 @@ pub fn warnings(standing: &Standing) -> Vec<String> {
     for name in names_in(MemberState::Stale) {
         lines.extend(obstacle(standing, name).map(|obstacle| format!("{name} {obstacle}")));
     }
+    lines.extend(agreement::warning(standing));
     if now + EXPIRY_WARNING > terms.expires {
         lines.push(format!("the group's document expires on {}", Day::from_time(terms.expires)));
     }
@@ -297,8 +316,7 @@ fn listed_link(document: &Document) -> Invitation {
     Invitation::new(document, None, nodes.collect())
 }
 
-/// Like [`describe`], with the builders' standings, and a link that also has the nodes
-/// which the store has found.
+/// Like [`describe`], with the builders' standings, and the link that the store would print.
 #[doc(hidden)]
 pub fn describe_with(
     standing: &Standing,
@@ -307,10 +325,15 @@ pub fn describe_with(
     builders: &Standings,
 ) -> Vec<Line> {
     let document = &standing.document;
-    let link = [format!("link      {link}")];
-    let mut lines = Vec::from_iter(
-        facts(document).into_iter().chain(link).chain(exposure(document, policy)).map(Line::new),
-    );
+    let mut texts = facts(document);
+    texts.extend(standing.trust.agreed().into_iter().flat_map(agreed_rule));
+    texts.push(format!("link      {}", link.clone().without_secret()));
+    if link.secret.is_some() {
+        texts.push("secret    not shown; `assize group show --link` prints the whole link".into());
+    }
+    texts.extend(exposure(document, policy));
+
+    let mut lines = Vec::from_iter(texts.into_iter().map(Line::new));
     let mark = |is_good| {
         if is_good { Line::styled(Style::Good, "✔ ") } else { Line::styled(Style::Error, "✘ ") }
     };
@@ -345,12 +368,13 @@ pub fn to_json(standing: &Standing) -> Value {
         "id": standing.document.id(),
         "link": listed_link(&standing.document).to_string(),
         "document": standing.document.terms(),
+        "agreed": standing.trust.agreed().unwrap_or(&standing.document).acknowledgement(),
         "members": Value::from_iter(members),
         "mirrors": Value::from_iter(mirrors),
     })
 }
 
-/// Like [`to_json`], with a link that also has the nodes which the store has found.
+/// Like [`to_json`], with the link that the store would print.
 #[doc(hidden)]
 pub fn to_json_with(standing: &Standing, link: &Invitation) -> Value {
     let mut json = to_json(standing);

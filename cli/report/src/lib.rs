@@ -8,6 +8,8 @@
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]
+pub mod agreement;
+#[doc(hidden)]
 pub mod bases;
 pub mod comparison;
 pub mod compat;
@@ -32,6 +34,8 @@ pub mod output;
 #[doc(hidden)]
 pub mod packages;
 pub mod policy;
+#[doc(hidden)]
+pub mod prebuilt;
 pub mod program;
 pub mod progress;
 pub mod provenance;

@@ -8,7 +8,7 @@ use node::machine::{
 };
 use protocol::{id::ActionId, name::Name};
 
-use crate::{namesakes, output, setups};
+use crate::{namesakes, output, packages, setups};
 
 /// A line for the user. It may contain texts of other people, so it must be escaped.
 pub struct Message {
@@ -111,6 +111,15 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
             );
             dispute(action, &fact)
         }
+        Notice::CheatInQuorum { name, voters } => {
+            let subject =
+                if **name == Name::unknown() { "this output".into() } else { format!("`{name}`") };
+            warning(format!(
+                "{subject} has a quorum only with {}, whose earlier votes this machine has proved wrong; run `assize audit list`",
+                packages::builders(voters.iter().copied())
+            ))
+        }
+        Notice::FaultyProgram(fault) => warning(packages::warning(fault)),
         Notice::DissentUnknown(cause) => warning(format!("cannot look for dissent: {cause}")),
         Notice::SearchingSet => {
             note("evaluating the group's packages to find names; later commands are faster")

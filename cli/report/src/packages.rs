@@ -3,12 +3,15 @@
 use node::machine::votes::{
     listings::Label,
     packages::{JudgedPackage, Status, Step},
-    summaries::Summary,
 };
+use node::trails::{Fault, FaultKind};
 use protocol::name::Name;
 use trust::{policy::Dissent, resolve::OutputSource, roster::SELF, verdict::Outcome};
 
-use crate::output::{self, Style};
+use crate::{
+    exit::{CliError, Code},
+    output::{self, Style},
+};
 
 /// Returns the colour and the word for a status.
 pub fn mark(status: Status) -> (Style, &'static str) {
@@ -73,13 +76,56 @@ pub fn reason(package: &JudgedPackage, step: &Step) -> String {
     format!("{subject}: {agreement}{rest}")
 }
 
-/// Says that an installed or pinned program is disputed.
-pub fn warning(command: &str, summary: &Summary) -> String {
-    let fact = match builders(&summary.dissenters) {
-        nobody if nobody.is_empty() => "other bytes are accepted now".into(),
-        dissenters => format!("there is a dissent from {dissenters}"),
+/// Says what is wrong with an installed or pinned program.
+pub fn fault(Fault { command, kind, dissenters, .. }: &Fault) -> String {
+    match kind {
+        FaultKind::False => {
+            format!(
+                "the installed `{command}` is false: its source gives other bytes on this machine"
+            )
+        }
+        FaultKind::Overruled => format!(
+            "the installed `{command}` is disputed: other bytes are accepted now, from {}",
+            builders(dissenters)
+        ),
+        FaultKind::Disputed => {
+            format!("`{command}` is disputed: there is a dissent from {}", builders(dissenters))
+        }
+        FaultKind::Unaccepted => {
+            format!(
+                "the installed `{command}` is not accepted any more: too few of its votes still count"
+            )
+        }
+    }
+}
+
+/// Names the command that replaces the bytes of a program.
+pub fn cure(fault: &Fault) -> String {
+    let name = node::shell::quote(&fault.command);
+    let command = match &fault.pinned_attribute {
+        Some(attribute) => format!("use --update {}", node::shell::quote(attribute)),
+        None => format!("upgrade {name}"),
     };
-    format!("`{command}` is disputed: {fact}")
+    match fault.kind {
+        FaultKind::Disputed => {
+            format!("run `assize why {name}`, or `assize {command}` to rely on a build of your own")
+        }
+        _ => format!("run `assize {command}`"),
+    }
+}
+
+pub fn warning(found: &Fault) -> String {
+    format!("{}; {}", fault(found), cure(found))
+}
+
+/// Returns the error of a program that does not start, because this machine has proved it false.
+pub fn refusal(command: &str) -> CliError {
+    let message =
+        format!("`{command}` was not started, because this machine has proved its bytes false");
+    CliError::new(Code::Disputed, message).hint(format!(
+        "run `assize upgrade {command}`, or `assize use --update` for a pinned tool; to start it all the same, set {}=1",
+        node::profile::refuted::INSIST
+    ))
 }
 
 /// Describes a time in the past, such as `3 hours ago`.

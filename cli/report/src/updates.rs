@@ -72,7 +72,8 @@ fn sources(SourceChanges { before, after, files, .. }: &SourceChanges) -> [Strin
 /// Returns the effects of a change of members that an admin may not expect.
 pub fn side_effects(old: &Document, new: &Document) -> Vec<String> {
     let notes = [missing_quorum(old, new), remaining_mirrors(old, new)];
-    notes.into_iter().flatten().map(|note| escape_line(&note)).collect()
+    let notes = notes.into_iter().flatten().map(|note| escape_line(&note));
+    notes.chain(crate::agreement::notes(old, new)).collect()
 }
 
 /// Returns the members of `this` whose keys `other` lacks.

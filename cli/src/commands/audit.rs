@@ -30,15 +30,20 @@ pub(crate) enum AuditCommand {
 
 impl AuditCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        context.call().latest_group()?;
-        match self {
-            Self::List(command) => command.run(context)?,
-            Self::Show(command) => command.run(context)?,
-            Self::Diff(command) => command.run(context)?,
-            Self::Reproduce(command) => return command.run(context, "reproduced"),
-            Self::Settle(command) => return command.run(context, compat::SETTLED),
-            Self::Report(command) => command.run(context)?,
-        }
-        Ok(ExitCode::SUCCESS)
+        let call = context.call();
+        call.latest_group()?;
+        let done = |()| ExitCode::SUCCESS;
+        let code = match self {
+            Self::List(command) => command.run(context).map(done),
+            Self::Show(command) => command.run(context).map(done),
+            Self::Diff(command) => command.run(context).map(done),
+            Self::Reproduce(command) => command.run(context, "reproduced"),
+            Self::Settle(command) => command.run(context, compat::SETTLED),
+            Self::Report(command) => command.run(context).map(done),
+        };
+
+        // An audit is about an action, but its user wants to know about the programs that they run.
+        node::machine::votes::programs::warn_of_commands(&call, None);
+        code
     }
 }

@@ -1,13 +1,15 @@
 //! `assize doctor`: checks this machine and suggests fixes.
 
 mod files;
+mod group;
 
 use std::process::ExitCode;
 
 use node::{
     attest::{AttestError, Attester},
     key::{Doubt, KeyFile},
-    machine::{Call, Error, Reach},
+    machine::{Call, Error, Reach, votes::programs},
+    trails::FaultKind,
 };
 use platform::files::free_space;
 use report::{
@@ -72,13 +74,18 @@ impl Doctor {
         let call = context.call();
         // The checks above have reported any broken file.
         checks.extend(network(&call).unwrap_or_default());
-        if let Some(stale) = stale_group(&call)
+        if let Some(stale) = group::staleness(&call)
             && let Some(check) =
                 checks.iter_mut().find(|check| check.name == "group" && check.state == State::Good)
         {
             *check = stale;
         }
-        checks.extend(disputed_programs(&call));
+        checks.extend(group::authority(&call).unwrap_or_default());
+        let faulty = Vec::from_iter(faulty_programs(&call));
+        checks.retain(|check| {
+            faulty.is_empty() || check.name != "programs" || check.state != State::Good
+        });
+        checks.extend(faulty);
         checks.extend(address_space());
         checks.extend(
             report::network::shared(&context.machine)
@@ -107,24 +114,11 @@ impl Doctor {
     }
 }
 
-/// Returns a warning if the group has too few fresh members to accept anything.
-fn stale_group(call: &Call) -> Option<Check> {
-    let trust = call.standing(&call.machine.store().ok()?).ok()??.trust;
-    let found = "too few members have signed recently, so nothing is accepted";
-    (!trust.policy().has_quorum(trust.voters()))
-        .then(|| Check::problem(State::Warning, "group", found, "run `assize group show`"))
-}
-
-fn disputed_programs(call: &Call) -> impl Iterator<Item = Check> {
-    let contested = node::machine::votes::summaries::contested_programs(call).unwrap_or_default();
-    contested.into_iter().map(|(listing, summary)| {
-        let found = report::packages::warning(&listing.name, &summary);
-        Check::problem(
-            State::Warning,
-            "programs",
-            found,
-            format!("run `assize why {}`", listing.name),
-        )
+fn faulty_programs(call: &Call) -> impl Iterator<Item = Check> {
+    programs::all_faults(call).unwrap_or_default().into_iter().map(|fault| {
+        let state = if fault.kind == FaultKind::False { State::Bad } else { State::Warning };
+        let found = report::packages::fault(&fault);
+        Check::problem(state, "programs", found, report::packages::cure(&fault))
     })
 }
 

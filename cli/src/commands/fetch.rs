@@ -41,7 +41,8 @@ pub(crate) struct Fetch {
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "31536000")]
     wait: Option<u32>,
 
-    /// Use another policy: a preset such as `one`, a rule such as `2 of alice,bob`, or a JSON file
+    /// Require this policy even for what was built here: a preset such as `one`, a rule such as
+    /// `2 of alice,bob`, or a JSON file
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
 
@@ -67,7 +68,7 @@ impl Fetch {
         }
 
         let store = context.machine.store()?;
-        let call = context.call();
+        let call = context.call().with_binding_policy(self.policy.is_some());
         let actions = actions
             .iter()
             .map(|text| call.find_action(&store, &self.project.get(), text))

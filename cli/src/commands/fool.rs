@@ -10,6 +10,7 @@ use std::{
 use node::{
     eval::Mode,
     judgement::{TrustState, package_name},
+    machine::prebuilt::{self, Prebuilt},
 };
 use protocol::{id::ActionId, name::Name};
 use report::{
@@ -34,8 +35,8 @@ const PACKAGES_SHOWN_MAX: usize = 6;
 
 /// Show how few of the people you trust could deceive you by lying together
 ///
-/// For an attribute, also considers its dependencies, and lists the fetched files that provide the
-/// build's compilers and other programs. With --attester, shows which verdicts depend on one
+/// For an attribute, also considers its dependencies, and lists the prebuilt files that no vote
+/// covers, such as compilers. With --attester, shows which verdicts depend on one
 /// builder.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize who-can-fool-me", "assize who-can-fool-me lua"))]
@@ -72,6 +73,7 @@ impl WhoCanFoolMe {
                 },
                 exposure: who_can_fool(&view, ineligible),
                 executed_files: Vec::new(),
+                prebuilt_files: Vec::new(),
                 admins: admins.clone(),
             };
             let answers = judgement.policy().package_policies().map(exposure);
@@ -100,6 +102,7 @@ impl WhoCanFoolMe {
                 exposure,
                 admins: admins.clone(),
                 executed_files: files.collect(),
+                prebuilt_files: prebuilt::find(&evaluation),
             });
         }
         print(context, &answers)
@@ -118,6 +121,7 @@ struct Answer {
     admins: Option<Admins>,
     /// The fetched files that provide the programs used in the build.
     executed_files: Vec<ExecutedFile>,
+    prebuilt_files: Vec<Prebuilt>,
 }
 
 #[derive(Serialize)]
@@ -131,10 +135,22 @@ fn print(context: &Context, answers: &[Answer]) -> Result<ExitCode, CliError> {
         output::json("exposure", &answers)?;
         return Ok(ExitCode::SUCCESS);
     }
-    for Answer { subject, exposure, admins, executed_files } in answers {
+    for Answer { subject, exposure, admins, executed_files, prebuilt_files } in answers {
         output::say(&format!("{subject}: {}", report::policy::exposure(exposure)))?;
         admins.iter().try_for_each(|admins| output::say(&format!("{subject}: {admins}")))?;
-        for ExecutedFile { locations, hash } in executed_files {
+        for line in report::prebuilt::lines(prebuilt_files) {
+            output::say(&format!("{subject}: {line}"))?;
+        }
+
+        // The others are the sources of programs that the builders compile, and then run.
+        let is_listed = |file: &&ExecutedFile| {
+            let mut names = prebuilt_files.iter().flat_map(|prebuilt| &prebuilt.files);
+            file.locations[0].starts_with("nar:")
+                || names.any(|name| name.starts_with(&file.locations[0]))
+        };
+        for ExecutedFile { locations, hash } in
+            executed_files.iter().filter(|file| !is_listed(file))
+        {
             let location = output::plain(&locations[0]);
             output::say(&format!(
                 "{subject}: the makers of {location} ({hash}), because builds run a program from it"

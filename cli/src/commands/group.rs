@@ -13,16 +13,17 @@ use std::{
 };
 
 use node::{
-    control::NodeClient,
     machine::{
         GroupBuild, MemberError,
-        group::{member_builds::GroupWork, rival_versions, updates},
+        group::{member_builds::GroupWork, pushing, rival_versions, updates},
+        prebuilt,
     },
     shell::quote,
 };
 use platform::paths::Real as _;
 use protocol::{name::Name, plain::escape_line};
 use report::{
+    agreement,
     exit::{CliError, Code},
     file, group,
     output::{self, Line},
@@ -47,6 +48,9 @@ pub(crate) enum GroupCommand {
     /// Show the document, who could deceive you, the state of each member and mirror, and a waiting set
     #[command(after_help = examples!("assize group show", "assize group show --json"))]
     Show {
+        /// Print only the link, with the secret of a private group
+        #[arg(long)]
+        link: bool,
         /// Run without network access
         #[arg(long)]
         offline: bool,
@@ -100,6 +104,10 @@ pub(crate) enum GroupCommand {
 impl GroupCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         match self {
+            Self::Show { link: true, .. } if !context.json => {
+                let group = context.call().latest_group()?.ok_or(MemberError::NoGroup)?;
+                output::say(&join::link(context, &group)?.to_string())?;
+            }
             Self::Show { .. } => show(context)?,
             Self::Leave => {
                 context.call().leave()?;
@@ -135,7 +143,7 @@ impl GroupCommand {
                     }
                     _ if code.is_ok() => {
                         if let Some(group) = context.machine.group()? {
-                            tell_how_to_publish(context, &group);
+                            join::tell_how_to_publish(context, &group);
                         }
                     }
                     _ => {}
@@ -148,20 +156,17 @@ impl GroupCommand {
     }
 }
 
-/// Returns the step that brings this store's news to a group, unless the running node takes it.
-fn publishing_step(context: &Context, group: &Document) -> Option<&'static str> {
-    match group.terms().mirrors.is_empty() {
-        true => {
-            NodeClient::connect(context.machine.home()).is_err().then_some("`assize node start`")
-        }
-        false => Some("`assize push DESTINATION`"),
+/// Warns if an attacker who breaks into this machine could sign the group's versions.
+fn warn_of_exposed_admin(
+    context: &Context,
+    group: &Document,
+    pushes: bool,
+) -> Result<(), CliError> {
+    let has_mirror = pushes || pushing::remembered(&context.machine)?.is_some();
+    if context.machine.exposed_admin(group, has_mirror)?.is_some() {
+        context.tell(&format!("warning: {}; {}", agreement::EXPOSED_ADMIN, agreement::HAND_OVER));
     }
-}
-
-fn tell_how_to_publish(context: &Context, group: &Document) {
-    if let Some(step) = publishing_step(context, group) {
-        context.tell(&format!("run {step} to publish this"));
-    }
+    Ok(())
 }
 
 fn show(context: &Context) -> Result<(), CliError> {
@@ -177,8 +182,10 @@ fn show(context: &Context) -> Result<(), CliError> {
     }
     let standing = call.standing(&store)?.ok_or(MemberError::NoGroup)?;
     let waiting = updates::waiting(&call, &standing.document)?;
+    let prebuilt = prebuilt::in_set(&call, standing.document.packages(node::attest::now()))?;
     if context.json {
         let mut group = join::to_json(context)?;
+        group["prebuiltFiles"] = json!(prebuilt.files);
         group["waiting"] = json!(waiting);
         return Ok(output::json("group", &group)?);
     }
@@ -186,6 +193,7 @@ fn show(context: &Context) -> Result<(), CliError> {
     let builders = report::standings::read(&call)?;
     let mut lines =
         report::group::describe_with(&standing, &call.compiled_policy()?, &link, &builders);
+    lines.extend(report::prebuilt::in_set(&prebuilt).into_iter().map(Line::new));
     lines.extend(waiting.iter().flat_map(describe).map(Line::new));
     Ok(lines.iter().try_for_each(Line::print_data)?)
 }
@@ -228,6 +236,7 @@ fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
     review_draft(context, previous.as_ref(), &document, yes)?;
     let reviewed = document.to_string();
     call.sign_group(&mut document)?;
+    warn_of_exposed_admin(context, &document, false)?;
     if file::is_standard(path) {
         output::raw(document.to_string().as_bytes())?;
     } else {
@@ -244,7 +253,7 @@ fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
         Ok(()) => format!(
             "signed; run `assize join {}`{}",
             quote(&path.to_string_lossy()),
-            publishing_step(context, &document)
+            join::publishing_step(context, &document)
                 .map(|step| format!(", and then {step}"))
                 .unwrap_or_default()
         ),

@@ -3,11 +3,9 @@
 use std::{collections::BTreeSet, process::ExitCode};
 
 use node::{
-    machine::votes::{
-        listings::{Listing, Place},
-        summaries::{self, Summary},
-    },
+    machine::votes::programs,
     tools::Tools,
+    trails::{Fault, FaultKind},
 };
 use protocol::{name::Name, plain::escape_line};
 use report::{
@@ -23,7 +21,7 @@ use crate::{context::Context, installation::print_switch};
 
 /// List the installed programs, and the access that you have granted them
 ///
-/// Asks the group for new votes, and warns about each program that has become disputed.
+/// Asks the group for new votes, and warns about each program whose bytes are no longer accepted.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize list", "assize list --json"))]
 pub(crate) struct List {
@@ -41,11 +39,14 @@ impl List {
         }
         if context.json {
             let mut data = json!(programs);
-            for (listing, summary) in contested(context) {
-                if let (Place::Installed(_), Some(program)) =
-                    (listing.place, data.get_mut(listing.name))
+            for fault in faults(context) {
+                if fault.pinned_attribute.is_none()
+                    && let Some(program) = data.get_mut(&fault.command)
                 {
-                    program["disputed"] = json!({ "dissenters": summary.dissenters });
+                    program["fault"] = json!(fault.kind);
+                    if fault.kind != FaultKind::Unaccepted {
+                        program["disputed"] = json!({ "dissenters": fault.dissenters });
+                    }
                 }
             }
             output::json("installed", &data)?;
@@ -73,9 +74,8 @@ impl List {
             let note = format!("this project pins {names}; `assize use` shows their versions");
             context.tell(&escape_line(&note));
         }
-        for (Listing { name, .. }, summary) in contested(context) {
-            let warning =
-                format!(" {}; run `assize why {name}`", packages::warning(&name, &summary));
+        for fault in faults(context) {
+            let warning = format!(" {}", packages::warning(&fault));
             Line::styled(Style::Error, "✘").and(warning).print_data()?;
         }
         Ok(ExitCode::SUCCESS)
@@ -83,8 +83,8 @@ impl List {
 }
 
 /// The list must also work when the store or the group does not.
-fn contested(context: &Context) -> Vec<(Listing, Summary)> {
-    summaries::contested_programs(&context.call()).unwrap_or_else(|error| {
+fn faults(context: &Context) -> Vec<Fault> {
+    programs::all_faults(&context.call()).unwrap_or_else(|error| {
         context.tell(&escape_line(&format!("warning: cannot look for dissent: {error}")));
         Vec::new()
     })

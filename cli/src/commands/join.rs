@@ -3,7 +3,8 @@
 use std::{path::Path, process::ExitCode};
 
 use node::{
-    machine::{Error, JoinPlan, MemberError},
+    control::NodeClient,
+    machine::{Error, JoinPlan, MemberError, group::agreement::OpenChange},
     mirror::{Address, invitation::Invitation},
 };
 use report::{
@@ -12,19 +13,25 @@ use report::{
 };
 use trust::{group::Document, limits::GROUP_BYTES_MAX};
 
-use crate::{confirm::confirm, context::Context};
+use crate::{
+    confirm::{can_ask, confirm},
+    context::Context,
+};
 
-/// Join a group, and download what its members agree on
+/// Join a group, or agree to a change of its members
 ///
 /// Shows who could deceive you, and asks once. The group's packages then replace the built-in ones,
-/// and its policy applies unless you have set one. Later versions need no approval, only the
-/// signatures of the group's admins. Afterwards, a member runs `assize node start`.
+/// and its policy applies unless you have set one. Afterwards, a member runs `assize node start`.
+///
+/// If the admins change the members or the policy, outputs must also satisfy the rule of your link.
+/// That ends when enough members of that rule have run this command again, or when you have.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize join club.group --yes"))]
+#[command(after_help = examples!("assize join club.group --yes", "assize join"))]
 pub(crate) struct Join {
     /// Link such as 'assize://…#7-HASH' or 'https://club.example.org/#7-HASH', or a signed document
+    /// [default: the latest version of your group]
     #[arg(value_name = "LINK|FILE")]
-    group: String,
+    group: Option<String>,
 
     /// Agree without being asked
     #[arg(short, long)]
@@ -33,29 +40,93 @@ pub(crate) struct Join {
 
 impl Join {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let plan = if Address::is_meant(&self.group) {
-            if self.group.contains("#key:") {
-                return Err(CliError::new(Code::Usage, "this link names a release, not a group")
-                    .hint("pass it to `assize info` or `assize install`"));
-            }
-            plan_link(context, &self.group.parse()?)?
-        } else if self.group.starts_with("peer:") {
-            return Err(CliError::new(Code::Usage, "this is a ticket, or only a part of a link")
-                .hint("copy the whole link, which begins with `assize://`, or pass a ticket to `assize peer add`"));
-        } else {
-            context.call().plan_join(read_document(self.group.as_ref())?, None)?
+        let joined = match &self.group {
+            Some(text) => join(context, text, self.yes)?,
+            None => agree(context, self.yes)?,
         };
-        let (old, new) = (context.machine.group()?, plan.document().clone());
-        let terms = new.terms();
-        apply(context, plan, self.yes)?;
-        old.iter().flat_map(|old| group::changes(old, &new)).for_each(|line| context.tell(&line));
-        node::machine::group::updates::tell(&context.call(), old.as_ref(), &new)?;
+
+        let terms = joined.terms();
         match context.json {
             true => print_json(context)?,
             false => output::say(&format!("joined {}, version {}", terms.name, terms.number))?,
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Joins the group of a link or a file. Returns its latest version.
+fn join(context: &Context, text: &str, yes: bool) -> Result<Document, CliError> {
+    let plan = if Address::is_meant(text) {
+        if text.contains("#key:") {
+            return Err(CliError::new(Code::Usage, "this link names a release, not a group")
+                .hint("pass it to `assize info` or `assize install`"));
+        }
+        plan_link(context, &text.parse()?)?
+    } else if text.starts_with("peer:") {
+        return Err(CliError::new(Code::Usage, "this is a ticket, or only a part of a link")
+            .hint("copy the whole link, which begins with `assize://`, or pass a ticket to `assize peer add`"));
+    } else {
+        context.call().plan_join(read_document(text.as_ref())?, None)?
+    };
+
+    // Typing a link is consent, but a person should see it if the link changes who decides.
+    if let Some(change) = context.machine.change_to(plan.chosen())?
+        && can_ask(context.json)
+    {
+        review_change(context, &change, yes)?;
+    }
+
+    let (old, new) = (context.machine.group()?, plan.document().clone());
+    apply(context, plan, yes)?;
+    old.iter().flat_map(|old| group::changes(old, &new)).for_each(|line| context.tell(&line));
+    node::machine::group::updates::tell(&context.call(), old.as_ref(), &new)?;
+    Ok(new)
+}
+
+/// Agrees to the latest version of the store's group, and returns it.
+fn agree(context: &Context, yes: bool) -> Result<Document, CliError> {
+    // The warnings of this round would ask the user to run this very command.
+    let Some(latest) = context.call().unattended().latest_group()? else {
+        return Err(CliError::new(Code::Usage, "this store has joined no group")
+            .hint("ask a member for the link, and run `assize join LINK`"));
+    };
+    let Some(change) = context.machine.open_change()? else {
+        context.tell("the members and the policy are those that you have agreed to");
+        return Ok(latest);
+    };
+
+    review_change(context, &change, yes)?;
+    context.machine.agree(&change.current)?;
+    if change.needs_own_approval {
+        tell_how_to_publish(context, &change.current);
+    }
+    Ok(change.current)
+}
+
+/// Returns the step that brings this store's news to a group, unless the running node takes it.
+pub(super) fn publishing_step(context: &Context, group: &Document) -> Option<&'static str> {
+    match group.terms().mirrors.is_empty() {
+        true => {
+            NodeClient::connect(context.machine.home()).is_err().then_some("`assize node start`")
+        }
+        false => Some("`assize push DESTINATION`"),
+    }
+}
+
+pub(super) fn tell_how_to_publish(context: &Context, group: &Document) {
+    if let Some(step) = publishing_step(context, group) {
+        context.tell(&format!("run {step} to publish this"));
+    }
+}
+
+fn review_change(context: &Context, change: &OpenChange, yes: bool) -> Result<(), CliError> {
+    let mut lines = group::rule_changes(change);
+    lines.push("Agree only if an admin has confirmed this to you by another channel.".into());
+    if change.needs_own_approval {
+        lines.push("You are a member, so your approval counts for all users.".into());
+    }
+    let number = change.current.terms().number;
+    review(context, yes, &format!("version {number} of the group changes who decides"), &lines)
 }
 
 pub(super) fn plan_link(context: &Context, link: &Invitation) -> Result<JoinPlan, Error> {
@@ -100,6 +171,9 @@ pub(super) fn apply(context: &Context, plan: JoinPlan, yes: bool) -> Result<(), 
 
 pub(super) fn consent(context: &Context, plan: &JoinPlan, yes: bool) -> Result<(), CliError> {
     let mut lines = group::facts(plan.document());
+    if !plan.chosen().has_same_rule(plan.document()) {
+        lines.extend(group::agreed_rule(plan.chosen()));
+    }
     lines.extend(plan.has_own_policy.then(|| "Your own policy replaces that of the group.".into()));
     lines.extend(group::exposure(plan.document(), &plan.policy));
     review(

@@ -157,8 +157,13 @@ impl Run {
         // as SIGTERM does.
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let ran = runtime.block_on(async {
-            let driver = Driver::new(store.clone(), &config, &peers, own, event_writer(&log))?
-                .with_builder(builder);
+            let (write, home) = (event_writer(&log), store.home().to_owned());
+            let on_event = move |event| {
+                chores::note_restart(&home, &event);
+                write(event);
+            };
+            let driver =
+                Driver::new(store.clone(), &config, &peers, own, on_event)?.with_builder(builder);
             settings.relay_rate.inspect(|rate| driver.limit_relay(*rate));
             let dashboard = match self.no_dashboard {
                 true => None,

@@ -58,6 +58,10 @@ pub(crate) struct Push {
     /// Only create the key file and its empty feed, and print the public key
     #[arg(long, requires = "key_file")]
     new: bool,
+
+    /// `true` to print the secret of a private group. Logs of jobs and of cron must not have it.
+    #[arg(skip)]
+    prints_secret: bool,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
@@ -72,12 +76,26 @@ pub(super) enum Archives {
 
 impl Push {
     pub(super) fn to(place: PathBuf) -> Self {
-        Self { place, url: None, archives: None, split: true, key_file: None, new: false }
+        Self {
+            place,
+            url: None,
+            archives: None,
+            split: true,
+            key_file: None,
+            new: false,
+            prints_secret: false,
+        }
     }
 
     /// Like [`Push::run`]. From now on, this store's node also pushes to the destination.
     pub(super) fn run_and_remember(place: &Path, context: &Context) -> Result<(), CliError> {
         Self::to(place.into()).run(context)?;
+        Self::remember(place, context)
+    }
+
+    /// Like [`Push::run_and_remember`], for a new version. Its admin needs the whole link.
+    pub(super) fn announce_and_remember(place: &Path, context: &Context) -> Result<(), CliError> {
+        Self { prints_secret: true, ..Self::to(place.into()) }.run(context)?;
         Self::remember(place, context)
     }
 
@@ -121,7 +139,8 @@ impl Push {
         }
         let (Pushed { archives, signed, releases, .. }, link) = self.write(context)?;
         let address = link.as_ref().and_then(|link| link.mirrors.first().cloned()).or(self.url);
-        let link = link.map(|link| link.to_string());
+        let is_whole = context.json || self.prints_secret;
+        let link = link.map(|link| if is_whole { link } else { link.without_secret() }.to_string());
         let url = address.as_ref().map_or("URL/".into(), ToString::to_string);
         let releases =
             Vec::from_iter(releases.iter().map(|(key, name)| format!("{url}#{key}/{name}")));

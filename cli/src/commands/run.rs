@@ -2,6 +2,10 @@
 
 use std::{net::SocketAddr, path::PathBuf, process::ExitCode};
 
+use node::machine::votes::{
+    listings::{Listing, Place},
+    programs,
+};
 use node::{
     access::Permission,
     build::Limits,
@@ -136,7 +140,12 @@ impl Run {
             pinning::pinned(&context.machine, &self.project.get(), &self.attribute)?
         {
             store = context.machine.store()?;
-            pinning::check_dissent(&call, [&pinned]);
+            let listing =
+                Listing { name: self.attribute.clone(), place: Place::Pinned(pinned.clone()) };
+            programs::warn(&call, [listing]);
+            if context.machine.profile()?.refuses(&pinned) {
+                return Err(report::packages::refusal(&self.attribute));
+            }
             check_arguments(&pinned.access, grants)?;
             Package {
                 label: self.attribute.clone(),

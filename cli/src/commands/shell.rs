@@ -108,10 +108,7 @@ impl Shell {
             return Ok(Some(bin));
         };
         tell_changes(Some(&tools));
-        pinning::check_dissent(
-            &call,
-            machine.profile()?.read(&tools.generation())?.programs.values(),
-        );
+        pinning::warn_of_faults(&call, &machine.profile()?.read(&tools.generation())?.programs);
         Ok(Some(bin))
     }
 

@@ -101,23 +101,30 @@ impl Verify {
             None => OpenedRelease { found: call.open_release_file(self.release.as_ref())?, call },
         };
         let evaluation = call.evaluate_release(&found, Mode::Build)?;
+        let call = call.with_binding_policy(policy.is_some());
         let judged = call.judge_release(&found, &call.machine.store()?, &evaluation, policy)?;
         let basis = verifying::release_basis(&call, &found, &evaluation, &judged)?;
         print_verification(context, &found, &judged, &basis)?;
         if judged.resolution.is_complete() {
             return Ok(ExitCode::SUCCESS);
         }
-        let release = node::shell::quote(&self.release);
-        context.tell(&hint(&format!(
-            "`assize install {release}` builds the missing steps on this machine"
-        )));
-        let mut open = judged.resolution.executable_nodes().filter_map(|node| node.state.verdict());
-        Ok(if open.any(|verdict| verdict.outcome == Outcome::Disputed) {
-            Code::Disputed
-        } else {
-            Code::Pending
+        if self.policy.is_none() {
+            let release = node::shell::quote(&self.release);
+            context.tell(&hint(&format!(
+                "`assize install {release}` builds the missing steps on this machine"
+            )));
         }
-        .into())
+        Ok(refusal(&judged).into())
+    }
+}
+
+/// Returns the exit code for a package with steps that the policy does not accept.
+fn refusal(judged: &Judged) -> Code {
+    let mut open = judged.resolution.executable_nodes().filter_map(|node| node.state.verdict());
+    if open.any(|verdict| verdict.outcome == Outcome::Disputed) {
+        Code::Disputed
+    } else {
+        Code::Pending
     }
 }
 
@@ -138,6 +145,7 @@ fn print_verification(
             "release": found.release(), "accepted": accepted, "sha256sums": sums, "keys": keys,
             "reproducedBy": judged.reproducers.keys().collect::<Vec<_>>(),
             "inputs": basis.inputs, "uncompiled": basis.uncompiled, "fromSource": basis.is_from_source,
+            "prebuiltFiles": basis.prebuilt,
         });
         return Ok(output::json("release", &data)?);
     }

@@ -6,6 +6,7 @@ mod verdicts;
 use std::process::ExitCode;
 
 use node::machine::inspect::subjects;
+use node::machine::votes::programs;
 use report::exit::{CliError, Code};
 use serde_json::Value;
 
@@ -63,6 +64,7 @@ impl Subject {
         let store = &context.machine.store()?;
         let call = &context.call().with_policy(policy);
         let subject = subjects::find(call, store, &self.project.get(), &self.target)?;
+        programs::warn_of_commands(call, Some(&self.target));
         let explainer = Explainer { context, call, store, all };
         let (id, output, package) = match subject {
             subjects::Subject::Package(package) => return explainer.package(&package),

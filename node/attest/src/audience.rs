@@ -7,6 +7,7 @@ use std::{
 
 use local::records::Records;
 use protocol::secret::Secret;
+use trust::group::admission::Admission;
 
 use crate::group::{GroupFile, Membership};
 use crate::ties::Ties;
@@ -19,6 +20,31 @@ pub enum Audience {
     Group(Secret),
     /// The store cannot tell whether its group is private.
     Nobody,
+}
+
+/// The file `admission.json`. The machine renews it after each round of requests, so that the node's
+/// event loop reads no feed.
+pub struct AdmissionFile(pub Records);
+
+impl AdmissionFile {
+    const RECORD: &str = "group";
+
+    pub fn new(home: &Path) -> Self {
+        Self(Records(home.join("admission.json")))
+    }
+
+    /// Returns nothing for a damaged file, which the next round replaces.
+    pub fn read(&self) -> Admission {
+        let records = self.0.read_or_discard();
+        records.ok().and_then(|mut all| all.remove(Self::RECORD)).unwrap_or_default()
+    }
+
+    pub fn write(&self, admission: Admission) -> io::Result<()> {
+        if self.read() == admission {
+            return Ok(());
+        }
+        self.0.change(|all| _ = all.insert(Self::RECORD.into(), admission))
+    }
 }
 
 /// Returns the file with the secrets of private mirrors, by their addresses.
@@ -34,8 +60,13 @@ fn is_login_for(address: &str, group: &Membership) -> bool {
 
 impl Audience {
     /// Returns the files on which the audience depends.
-    pub fn files(home: &Path) -> [PathBuf; 3] {
-        [GroupFile::new(home).path().into(), Ties::path(home), logins(home).0]
+    pub fn files(home: &Path) -> [PathBuf; 4] {
+        [
+            GroupFile::new(home).path().into(),
+            Ties::path(home),
+            logins(home).0,
+            AdmissionFile::new(home).0.0,
+        ]
     }
 
     pub fn read(home: &Path) -> Self {

@@ -1,6 +1,9 @@
 //! Combines the roster, the policy and the store into the input for [`trust::verdict::judge`],
 //! which makes the decisions.
 
+mod executions;
+mod group;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -22,7 +25,7 @@ use protocol::{
 use store::{LookupError, Realisation, Store};
 use trust::{
     audit::{self, Dispute},
-    group::Chain,
+    group::Document,
     key_status::KeyStatuses,
     ledger::{ActionClaim, CheckedProofs, Claims, Execution, Voters},
     policy::{Dissent, Policy, PolicyError},
@@ -35,7 +38,6 @@ use trust::{
 use crate::{
     Retractions,
     news::{self, Obstacle},
-    summary::Summary,
 };
 
 /// Maximum number of bytes that are read from `trust.json`. [`Roster::parse`] has a lower limit, so
@@ -131,6 +133,7 @@ pub struct TrustState {
     excerpts: Option<Arc<dyn Excerpts>>,
     #[doc(hidden)]
     pub obstacles: BTreeMap<Name, Obstacle>,
+    agreed: Option<Document>,
 }
 
 /// Feeds that are not in the store, and whose claims are downloaded on demand (SPEC §25.5).
@@ -219,8 +222,7 @@ impl TrustState {
         let undated: BTreeSet<_> =
             detached.values().flatten().map(|claim| claim.attester).collect();
         heads.retain(|head| !undated.contains(&head.attester()));
-        let mut voters =
-            Voters::new(&roster, own, &key_statuses, now).with_heads(heads.clone(), now);
+        let voters = Voters::new(&roster, own, &key_statuses, now).with_heads(heads.clone(), now);
         heads.retain(|head| {
             news::is_ahead(key_statuses.get(&head.attester()).unwrap_or(&Default::default()), head)
         });
@@ -230,17 +232,7 @@ impl TrustState {
         let excerpts =
             excerpts.map(|excerpts| if holds { excerpts } else { Arc::new(Available(excerpts)) });
         let retractions = Retractions::load(&store, own.as_ref())?;
-        if policy.needs_checked_proofs() {
-            let mut knowledge = Knowledge {
-                store: &store,
-                retractions: &retractions,
-                detached: &detached,
-                excerpts: excerpts.as_deref(),
-            };
-            let checked = checked_proofs(&mut knowledge, &voters)?;
-            voters = voters.with_checked_proofs(checked);
-        }
-        Ok(Self {
+        let state = Self {
             store,
             roster,
             voters,
@@ -251,22 +243,16 @@ impl TrustState {
             detached,
             excerpts,
             obstacles,
-        })
+            agreed: None,
+        };
+        Ok(state.with_checked_proofs()?)
     }
 
-    /// Makes the voters stale that have acknowledged a version that `chain` lacks (SPEC §24.3).
-    pub fn in_group(mut self, chain: &Chain, cache: &Cache) -> Result<Self, LookupError> {
-        for (key, name) in self.voters.clone().keys() {
-            let summary = Summary::read(&self.store, cache, key, Some(chain.current()))?;
-            let light = self
-                .excerpted(key)
-                .filter_map(|signed| chain.current().acknowledged_by(&signed.statement().body));
-            if let Some(version) =
-                light.max().max(summary.acknowledged).filter(|version| chain.lacks(version))
-            {
-                self.obstacles.insert(name.clone(), Obstacle::Version(version.number));
-                self.voters.set_stale(name);
-            }
+    /// Checks the voters' execution proofs against all local executions, if the policy needs that.
+    fn with_checked_proofs(mut self) -> Result<Self, LookupError> {
+        if self.policy.needs_checked_proofs() {
+            let checked = checked_proofs(&mut self.knowledge(), &self.voters)?;
+            self.voters = self.voters.with_checked_proofs(checked);
         }
         Ok(self)
     }

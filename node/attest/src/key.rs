@@ -3,6 +3,7 @@
 //! ```text
 //! keys/attester             the attester's key (file.rs, agent.rs); mode 0600
 //! keys/confirmed.json       the permission to continue its feed (doubt.rs)
+//! keys/admin                the key of a group's admin, under a passphrase
 //! keys/node                 the node's key
 //! keys/attester.next        the attester's next key, during a succession
 //! keys/retired/<attester>   the attester's earlier keys
@@ -179,6 +180,28 @@ impl Keys {
     pub fn attesters(&self) -> Result<Vec<AttesterKey>, KeyFileError> {
         let keys = self.retired().chain([self.path()]).filter_map(|path| read(&path).transpose());
         keys.map(|key| Ok(key?.attester())).collect()
+    }
+
+    /// Returns the path of the admin's key.
+    #[doc(hidden)]
+    pub fn admin_path(&self) -> PathBuf {
+        self.dir.join("admin")
+    }
+
+    /// Returns the key that signs only the versions of a group, if the store has one.
+    #[doc(hidden)]
+    pub fn admin(&self) -> Result<Option<KeyFile>, KeyFileError> {
+        read(&self.admin_path())
+    }
+
+    /// Creates the admin's key, unless it exists. It has no feed, so copies of it are harmless.
+    #[doc(hidden)]
+    pub fn create_admin(&self, passphrase: &[u8]) -> Result<(), KeyFileError> {
+        let _lock = self.lock()?;
+        if self.admin()?.is_some() {
+            return Ok(());
+        }
+        write(&self.admin_path(), &KeyFile::generate()?.encrypt(passphrase)?.to_text())
     }
 
     /// Returns the path of the node's key.

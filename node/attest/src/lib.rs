@@ -6,6 +6,8 @@
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]
+pub mod agreement;
+#[doc(hidden)]
 pub mod audience;
 #[doc(hidden)]
 pub mod envelope;

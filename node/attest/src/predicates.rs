@@ -46,6 +46,8 @@ pub struct Accepted {
     pub files: Vec<OutputFile>,
     /// The builders whose votes count in every step, each with its key in the last one.
     pub builders: BTreeMap<Name, AttesterKey>,
+    /// The number of their operators. Builders of one operator are not independent.
+    pub operators: usize,
     /// The voters that have got other outputs in any step.
     pub dissenters: BTreeSet<Name>,
     /// The rule for the last step.
@@ -102,7 +104,7 @@ impl Accepted {
 
     /// Verifiers compare levels as texts, so each lower count is listed too.
     fn levels(&self) -> Vec<String> {
-        let counts = (1..=self.builders.len()).map(|count| format!("ASSIZE_REPRODUCED_BY_{count}"));
+        let counts = (1..=self.operators).map(|count| format!("ASSIZE_REPRODUCED_BY_{count}"));
         std::iter::once("ASSIZE_ACCEPTED".into()).chain(counts).collect()
     }
 

@@ -1,14 +1,20 @@
 //! Facts about a whole feed. They are cached, so that a command reads only the new entries.
 
+use std::collections::BTreeMap;
+
 use local::cache::Cache;
 use protocol::{
     evidence::{Evidence, MAGIC},
     id::StatementId,
     key::AttesterKey,
+    statement::Statement,
 };
 use serde::{Deserialize, Serialize};
 use store::{LookupError, Store};
 use trust::group::{Acknowledgement, Document};
+
+/// Maximum number of approvals that are kept. A member can sign any number of them.
+const APPROVALS_MAX: usize = 256;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Summary {
@@ -18,6 +24,19 @@ pub struct Summary {
     pub offset: u64,
     /// The latest version of the group that the feed acknowledges.
     pub acknowledged: Option<Acknowledgement>,
+    /// The last versions of the group that the feed approves, by the number of their entry.
+    #[doc(hidden)]
+    pub approved: BTreeMap<u64, Acknowledgement>,
+    #[doc(hidden)]
+    pub node: Option<NamedNode>,
+}
+
+/// The last entry of a feed that names a member's node.
+#[doc(hidden)]
+#[derive(Debug, Serialize, Deserialize)]
+pub struct NamedNode {
+    pub seq: u64,
+    pub tag: String,
 }
 
 impl Summary {
@@ -27,7 +46,7 @@ impl Summary {
         key: &AttesterKey,
         group: Option<&Document>,
     ) -> Result<Self, LookupError> {
-        let name = format!("feed {:?} {key} {:?}", store.home(), group.map(Document::first));
+        let name = format!("feed 2 {:?} {key} {:?}", store.home(), group.map(Document::first));
         let cached = cache.get(name.as_bytes()).and_then(|json| serde_json::from_slice(&json).ok());
         let mut summary: Self = cached.unwrap_or_default();
         let before = summary.last;
@@ -41,8 +60,9 @@ impl Summary {
         }
         for signed in store.statements(key, from) {
             let signed = signed?;
-            let version = group.and_then(|group| group.acknowledged_by(&signed.statement().body));
-            summary.acknowledged = summary.acknowledged.max(version);
+            if let Some(group) = group {
+                summary.add(group, signed.statement());
+            }
             summary.last = Some((signed.statement().seq, signed.id()));
             summary.offset = end;
             end += Evidence::Statement(signed).to_bytes().len() as u64;
@@ -53,5 +73,17 @@ impl Summary {
             cache.put(name.as_bytes(), &json);
         }
         Ok(summary)
+    }
+
+    /// Notes what an entry says about a group.
+    pub(crate) fn add(&mut self, group: &Document, Statement { seq, body, .. }: &Statement) {
+        self.acknowledged = self.acknowledged.max(group.acknowledged_by(body));
+        self.approved.extend(group.approved_by(body).map(|version| (*seq, version)));
+        if self.approved.len() > APPROVALS_MAX {
+            self.approved.pop_first();
+        }
+        if let Some(tag) = group.node_named_by(body) {
+            self.node = Some(NamedNode { seq: *seq, tag: tag.into() });
+        }
     }
 }

@@ -40,6 +40,17 @@ pub fn sign(
     signer: &dyn Signer,
     group: Option<&Document>,
 ) -> Result<(usize, Vec<Evidence>), PushError> {
+    sign_with(to, store, signer, group.map(Document::acknowledge).as_slice())
+}
+
+/// Like [`sign`], with all statements about the group. Those that the feed has are left out.
+#[doc(hidden)]
+pub fn sign_with(
+    to: &Destination,
+    store: &Store,
+    signer: &dyn Signer,
+    about_group: &[Body],
+) -> Result<(usize, Vec<Evidence>), PushError> {
     let key = signer.attester();
     if !to.exists(&home_path(&key))? {
         return Err(PushError::NotHome(key));
@@ -67,10 +78,10 @@ pub fn sign(
         let mut claimed = BTreeSet::from_iter(claims.map(|claim| claim.action));
         let is_ahead =
             statuses.get(&key).is_some_and(|status| attest::news::is_ahead(status, &file.head()));
-        let is_new = |body: &Body| {
-            is_ahead || file.statements.iter().all(|signed| signed.statement().body != *body)
+        let is_new = |body: &&Body| {
+            is_ahead || file.statements.iter().all(|signed| signed.statement().body != **body)
         };
-        let mut bodies = Vec::from_iter(group.map(Document::acknowledge).filter(is_new));
+        let mut bodies = Vec::from_iter(about_group.iter().filter(is_new).cloned());
         let unsigned = builds.iter().filter(|built| claimed.insert(built.action));
         bodies.extend(unsigned.map(|built| Body::Built(attest::attestation(built, &key))));
         let count = bodies.len();

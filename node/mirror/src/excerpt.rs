@@ -152,3 +152,10 @@ impl Excerpt {
 pub fn is_valid_index(key: &AttesterKey, index: Vec<u8>, tail: &[u8]) -> bool {
     Excerpt::verify(key, index, tail).is_some()
 }
+
+/// Returns the number of blocks that may have claims about an action, or `None` for an invalid index.
+pub fn count_blocks(index: &[u8], action: &protocol::id::ActionId) -> Option<usize> {
+    let index = Index::parse(index)?;
+    let blocks = index.blocks(action).count();
+    index.entries().checked_sub(1).map_or(Some(blocks), |last| index.locate(last).map(|_| blocks))
+}

@@ -8,16 +8,16 @@
 //! | gate | refuse private addresses advertised by peers | |
 //! | gossipsub | new statements, rebuild requests | validation before forwarding, scores |
 //! | identify, ping | information about peers, dead connections | [`PING_TIMEOUT`] |
-//! | kademlia | providers of archives | `PROVIDED_MAX` keys for 24 hours, no other records |
+//! | kademlia | providers of archives | the class's budget for 24 hours, no other records |
 //! | mDNS | nodes on the local network | one dial for each announcement |
 //! | autonat 2 | test whether this node is reachable | eight addresses |
-//! | relay, dcutr | nodes that cannot be reached directly | [`CIRCUITS_MAX`], and a common rate |
+//! | relay, dcutr | nodes that cannot be reached directly | the class's budget |
 //! | Assize's own | requests, pieces of archives | see `driver.rs` |
 
 use std::{error::Error, num::NonZeroU32, time::Duration};
 
 use libp2p::{
-    PeerId, StreamProtocol,
+    Multiaddr, PeerId, StreamProtocol,
     allow_block_list::{self, AllowedPeers},
     autonat, connection_limits, dcutr,
     gossipsub::{
@@ -33,7 +33,12 @@ use protocol::{limits, message};
 use replication::peering::{INCOMING_PEERS_MAX, OUTGOING_PEERS_MAX};
 
 use super::{
-    BLOB, Config, QUERY, gate::Gate, handshakes, providers::Providers, relay_client, streams,
+    BLOB, Config, QUERY,
+    classes::{Budget, Classes},
+    gate::Gate,
+    handshakes,
+    providers::Providers,
+    relay_client, streams,
 };
 
 /// Name and version of Assize's protocols, as reported by `identify`.
@@ -61,8 +66,7 @@ const OUTGOING_MAX: u32 = PER_PEER_MAX * OUTGOING_PEERS_MAX as u32 + INCOMING_PE
 /// Timeout for a ping. The second failure in a row closes the connection.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Maximum number of connections that this node relays, in total and for one peer.
-const CIRCUITS_MAX: usize = 256;
+/// Maximum number of connections that this node relays for one peer.
 const CIRCUITS_PER_PEER_MAX: usize = 16;
 
 /// Interval at which the routing table of the DHT is refreshed, which dials many nodes.
@@ -88,7 +92,7 @@ pub(crate) struct Behaviour {
     pub(crate) kad: kad::Behaviour<Providers>,
     pub(crate) reach: autonat::v2::client::Behaviour,
     reach_others: autonat::v2::server::Behaviour,
-    relayed: relay_client::Behaviour,
+    pub(crate) relayed: relay_client::Behaviour,
     pub(crate) relay: Toggle<relay::Behaviour>,
     dcutr: dcutr::Behaviour,
     pub(crate) identify: identify::Behaviour,
@@ -118,6 +122,7 @@ impl Behaviour {
         key: &Keypair,
         relayed: relay::client::Behaviour,
         gate: Gate,
+        classes: &Classes,
         config: &Config,
     ) -> Result<Self, Box<dyn Error + Send + Sync>> {
         let local = key.public().to_peer_id();
@@ -128,7 +133,7 @@ impl Behaviour {
         };
         let relay = match config.relay {
             Some(false) => None,
-            Some(true) | None => Some(relay::Behaviour::new(local, relay_config())),
+            Some(true) | None => Some(relay::Behaviour::new(local, relay_config(classes))),
         };
         let limits = connection_limits::ConnectionLimits::default()
             .with_max_pending_incoming(Some(PENDING_INCOMING_MAX))
@@ -143,7 +148,7 @@ impl Behaviour {
             handshakes: handshakes::Behaviour::default(),
             gate,
             gossip: gossip()?,
-            kad: kademlia(local),
+            kad: kademlia(local, classes.clone()),
             reach: autonat::v2::client::Behaviour::default(),
             reach_others: autonat::v2::server::Behaviour::default(),
             relayed: relay_client::Behaviour(relayed),
@@ -158,17 +163,22 @@ impl Behaviour {
 }
 
 /// Allows circuits of any length, because `relay_rate.rs` limits their traffic.
-fn relay_config() -> relay::Config {
+fn relay_config(classes: &Classes) -> relay::Config {
     // libp2p's rates would lock out an office for an hour.
     const BURST: NonZeroU32 = NonZeroU32::new(64).expect("the number is not zero");
+    let [for_reservations, for_circuits] = [classes.clone(), classes.clone()];
+    let may_reserve = move |peer, _: &Multiaddr, _| for_reservations.budget(&peer).circuits > 0;
+    let may_connect = move |peer, _: &Multiaddr, _| for_circuits.allows_circuit(&peer);
+
+    // One class must not reach these totals, which would lock out the others.
     let config = relay::Config {
-        max_reservations: 2 * INCOMING_PEERS_MAX,
-        max_circuits: CIRCUITS_MAX,
+        max_reservations: (INCOMING_MAX + OUTGOING_MAX) as usize,
+        max_circuits: 4 * Budget::FULL.circuits,
         max_circuits_per_peer: CIRCUITS_PER_PEER_MAX,
         max_circuit_duration: Duration::from_hours(24),
         max_circuit_bytes: 0,
-        reservation_rate_limiters: Vec::new(),
-        circuit_src_rate_limiters: Vec::new(),
+        reservation_rate_limiters: vec![Box::new(may_reserve)],
+        circuit_src_rate_limiters: vec![Box::new(may_connect)],
         ..relay::Config::default()
     };
     config
@@ -178,7 +188,7 @@ fn relay_config() -> relay::Config {
 
 /// Creates the DHT. It stores only provider records. These need not be trusted, because
 /// every downloaded archive is checked against its hash.
-fn kademlia(local: PeerId) -> kad::Behaviour<Providers> {
+fn kademlia(local: PeerId, classes: Classes) -> kad::Behaviour<Providers> {
     let mut config = kad::Config::new(KAD);
     config
         .set_query_timeout(SEARCH_TIMEOUT)
@@ -188,7 +198,7 @@ fn kademlia(local: PeerId) -> kad::Behaviour<Providers> {
         .set_record_filtering(kad::StoreInserts::FilterBoth)
         .set_provider_record_ttl(Some(PROVIDER_LIFETIME))
         .set_provider_publication_interval(Some(PROVIDER_INTERVAL));
-    kad::Behaviour::with_config(local, Providers::new(local), config)
+    kad::Behaviour::with_config(local, Providers::new(local, classes), config)
 }
 
 /// Creates the gossip protocol. Messages are validated before they are forwarded, queues are

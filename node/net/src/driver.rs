@@ -17,12 +17,13 @@
 //! * `dials.rs`, `connections.rs`: the known nodes, and the connected ones.
 //! * `reach.rs`: this node's addresses and relays.
 //! * `table.rs`: the providers of archives.
+//! * `restart.rs`: replaces the swarm after a panic in libp2p.
 //! * `metrics.rs`: collects the node's metrics.
 //!
 //! Slow operations run as tasks, which report their results as events. The number of tasks is
-//! limited. The replicator limits the requests that this node sends. There are [`REQUESTS_MAX`]
-//! slots for requests from peers, and [`UPLOADS_MAX`] for uploads. If no slot is free, the request
-//! is refused.
+//! limited. The replicator limits the requests that this node sends. Each class of peers has
+//! [`REQUESTS_MAX`] slots for requests, and [`UPLOADS_MAX`] for uploads. If no slot is free, the
+//! request is refused.
 
 mod blobs;
 mod commands;
@@ -38,6 +39,8 @@ mod own_feed;
 mod polling;
 mod reach;
 mod requests;
+#[doc(hidden)]
+pub mod restart;
 mod status;
 mod swarm_events;
 mod table;
@@ -58,7 +61,6 @@ use attest::{
     judgement::{RosterFile, TrustStateError},
     key::{KeyFileError, Keys},
 };
-use futures::StreamExt as _;
 use libp2p::{Multiaddr, PeerId, Stream, Swarm, gossipsub::MessageId};
 use protocol::{
     id::NarHash,
@@ -89,6 +91,7 @@ use self::{
     polling::Watched,
     reach::Reach,
     requests::REQUESTS_MAX,
+    restart::Blueprint,
     table::Table,
     unknown::UnknownFeeds,
     uploads::UploadLimit,
@@ -96,11 +99,12 @@ use self::{
 use crate::{
     Behaviour, NetError,
     blob::TreeCache,
+    classes::{Classes, PerClass},
     node_id,
+    panics::Panics,
     peers::{Peers, PeersError, PeersFile},
     ports,
     query::Query,
-    relay_rate::RelayRate,
 };
 
 pub use self::{
@@ -112,7 +116,7 @@ pub use self::{
 /// before they report their results.
 const EVENTS_MAX: usize = 256;
 
-/// Maximum number of concurrent uploads. Each holds one piece in memory.
+/// Maximum number of concurrent uploads to one class of peers. Each holds one piece in memory.
 const UPLOADS_MAX: usize = 64;
 
 /// Maximum number of concurrent "busy" responses.
@@ -181,6 +185,9 @@ pub enum Command {
 /// A node that is ready to run.
 pub struct Driver {
     swarm: Swarm<Behaviour>,
+    panics: Panics,
+    blueprint: Blueprint,
+    classes: Classes,
     store: Arc<Store>,
     unknown: Arc<UnknownFeeds>,
     /// `true` while feeds are being moved from `unknown` to the store.
@@ -189,9 +196,7 @@ pub struct Driver {
     began: Instant,
     events: mpsc::Receiver<Event>,
     sender: mpsc::Sender<Event>,
-    request_slots: Arc<Semaphore>,
-    upload_slots: Arc<Semaphore>,
-    refusal_slots: Arc<Semaphore>,
+    slots: PerClass<Slots>,
     upload: UploadLimit,
     tree_cache: Arc<TreeCache>,
     downloads: Downloads,
@@ -206,7 +211,6 @@ pub struct Driver {
     connected: BTreeMap<PeerId, ConnectedPeer>,
     dials: Dials,
     reach: Reach,
-    relay_rate: RelayRate,
     table: Table,
     /// Nodes on the local network, each with one of its addresses.
     neighbours: BTreeMap<PeerId, Multiaddr>,
@@ -214,7 +218,7 @@ pub struct Driver {
     roster: Watched<RosterFile>,
     peers: Watched<PeersFile>,
     group: Group,
-    group_files: [Watched<()>; 3],
+    group_files: [Watched<()>; 4],
     /// Number of times that a peer has announced a later version of the group.
     announcements: u64,
     keys: Watched<Keys>,
@@ -222,6 +226,21 @@ pub struct Driver {
     own: Option<AttesterKey>,
     on_event: Box<dyn FnMut(NodeEvent) + Send>,
     builder: Option<execute::Handler>,
+}
+
+/// The tasks that one class of peers may have running.
+struct Slots {
+    requests: Arc<Semaphore>,
+    uploads: Arc<Semaphore>,
+    refusals: Arc<Semaphore>,
+}
+
+impl Slots {
+    fn new() -> Self {
+        let [requests, uploads, refusals] =
+            [REQUESTS_MAX, UPLOADS_MAX, REFUSALS_MAX].map(|slots| Arc::new(Semaphore::new(slots)));
+        Self { requests, uploads, refusals }
+    }
 }
 
 /// A request from a peer, or the result of a task.
@@ -254,7 +273,7 @@ impl Driver {
     /// Sets the rate that all connections share which this node relays.
     #[doc(hidden)]
     pub fn limit_relay(&self, bytes_per_second: u64) {
-        self.relay_rate.set(bytes_per_second);
+        self.blueprint.relay_rate.set(bytes_per_second);
     }
 
     /// Creates a node for a store. The node listens on the configured addresses, and passes its
@@ -271,9 +290,9 @@ impl Driver {
         let group_files = Audience::files(&home).map(|path| Watched::new((), path));
         let group = Group::read(&home);
         let key = identity(&store, &unknown, config, &group)?;
-        let relay_rate = RelayRate::new(config.upload);
-        let swarm =
-            crate::swarm(&key, &with_listed_ports(config, &key, &group), relay_rate.clone())?;
+        let blueprint = Blueprint::new(with_listed_ports(config, &key, &group), key);
+        let (mut swarm, panics) = blueprint.idle_swarm()?;
+        crate::listen(&mut swarm, &blueprint.config.listen())?;
         let random = || getrandom::u64().map_err(KeyFileError::Random);
         let keys = Keys::new(&home);
         let keys_path = keys.path();
@@ -288,6 +307,9 @@ impl Driver {
         }
         let mut driver = Self {
             swarm,
+            panics,
+            classes: blueprint.relay_rate.classes.clone(),
+            blueprint,
             replicator: kept::replicator(&store, &unknown, own)?,
             store,
             unknown: Arc::new(unknown),
@@ -295,9 +317,7 @@ impl Driver {
             began: Instant::now(),
             events,
             sender,
-            request_slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
-            upload_slots: Arc::new(Semaphore::new(UPLOADS_MAX)),
-            refusal_slots: Arc::new(Semaphore::new(REFUSALS_MAX)),
+            slots: PerClass::from_fn(|_| Slots::new()),
             upload: UploadLimit::new(config.upload, Instant::now()),
             tree_cache: Arc::default(),
             downloads: Downloads::default(),
@@ -309,7 +329,6 @@ impl Driver {
             connected: BTreeMap::new(),
             dials: Dials::new(&home, additional, config.peers_only, random()?),
             reach: Reach::new(&config.external),
-            relay_rate,
             table: Table::default(),
             neighbours: BTreeMap::new(),
             metrics: Metrics::new(),
@@ -353,7 +372,10 @@ impl Driver {
                 None => Instant::now() + Duration::from_secs(3600),
             };
             tokio::select! {
-                event = self.swarm.select_next_some() => self.on_swarm_event(event),
+                event = self.panics.next_event(&mut self.swarm) => match event {
+                    Ok(event) => self.on_swarm_event(event),
+                    Err(cause) => self.restart_network(&cause),
+                },
                 Some(event) = self.events.recv() => self.on_task_event(event),
                 command = commands.recv(), if farewell.is_none() => match command {
                     Some(Command::Stop) | None => {

@@ -130,7 +130,7 @@ impl Gated {
         let quic = quic::tokio::Transport::new(quic::Config::new(key))
             .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
         let both = tcp.or_transport(quic).map(|either, _| either.into_inner());
-        let inner = both.map(move |(peer, muxer), _| (peer, rate.apply(muxer))).boxed();
+        let inner = both.map(move |(peer, muxer), _| (peer, rate.apply(peer, muxer))).boxed();
         Ok(Self { inner, gate })
     }
 }

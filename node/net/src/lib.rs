@@ -7,6 +7,8 @@
 //! * `driver.rs`: the event loop, which executes the decisions of `replication`.
 //! * `control.rs`: the socket through which commands reach a running node.
 //! * `behaviour.rs`: the network protocols and their settings.
+//! * `classes.rs`: the classes of peers, and their budgets.
+//! * `panics.rs`: catches the panics of libp2p.
 //! * `node_id.rs`: converts between node keys and peer ids.
 //! * `addresses.rs`, `ports.rs`: classify addresses, and choose ports.
 //! * `handshakes.rs`: limits the handshakes from each address.
@@ -26,6 +28,7 @@ pub mod addresses;
 mod behaviour;
 pub mod blob;
 mod book;
+mod classes;
 pub mod compat;
 pub mod control;
 pub mod driver;
@@ -35,6 +38,7 @@ mod gate;
 pub mod handle;
 mod handshakes;
 mod node_id;
+mod panics;
 pub mod peers;
 mod ports;
 mod providers;
@@ -145,7 +149,31 @@ pub(crate) fn swarm(
     config: &Config,
     relay_rate: RelayRate,
 ) -> Result<Swarm<Behaviour>, NetError> {
-    config.listen().iter().try_for_each(ports::check_free)?;
+    let mut swarm = idle_swarm(key, config, relay_rate, panics::channel().0)?;
+    listen(&mut swarm, &config.listen())?;
+    Ok(swarm)
+}
+
+pub(crate) fn listen(
+    swarm: &mut Swarm<Behaviour>,
+    addresses: &[Multiaddr],
+) -> Result<(), NetError> {
+    addresses.iter().try_for_each(ports::check_free)?;
+    for address in addresses {
+        let listening = swarm.listen_on(address.clone());
+        listening.map_err(|source| NetError::Listen { address: address.clone(), source })?;
+    }
+    Ok(())
+}
+
+/// Creates a swarm that does not listen yet.
+pub(crate) fn idle_swarm(
+    key: &SigningKey,
+    config: &Config,
+    relay_rate: RelayRate,
+    tasks: panics::Tasks,
+) -> Result<Swarm<Behaviour>, NetError> {
+    let classes = relay_rate.classes.clone();
     let failed = |error: &dyn std::fmt::Display| NetError::Setup(error.to_string());
     let gate = Gate::default();
     // A machine without a network may list no name server. resolv.conf(5) then means the local one.
@@ -163,12 +191,12 @@ pub(crate) fn swarm(
         .with_relay_client(noise::Config::new, yamux::Config::default)
         .map_err(|error| failed(&error))?
         .with_behaviour(|key, relay| {
-            Behaviour::new(key, relay, gate, config)
+            Behaviour::new(key, relay, gate, &classes, config)
                 .map_err(|error| error as Box<dyn std::error::Error + Send + Sync>)
         })
         .map_err(|error| failed(&error))?
-        .with_swarm_config(|config| {
-            config
+        .with_swarm_config(|_| {
+            libp2p::swarm::Config::with_executor(tasks)
                 .with_idle_connection_timeout(IDLE_TIMEOUT)
                 .with_max_negotiating_inbound_streams(NEGOTIATING_STREAMS_MAX)
         })
@@ -176,10 +204,6 @@ pub(crate) fn swarm(
         .build();
     for topic in behaviour::topics() {
         swarm.behaviour_mut().gossip.subscribe(&topic).map_err(|error| failed(&error))?;
-    }
-    for address in config.listen() {
-        let listening = swarm.listen_on(address.clone());
-        listening.map_err(|source| NetError::Listen { address, source })?;
     }
     Ok(swarm)
 }

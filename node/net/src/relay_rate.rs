@@ -14,12 +14,15 @@ use std::{
 
 use futures::{AsyncRead, AsyncWrite};
 use libp2p::{
+    PeerId,
     core::muxing::{
         StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt as _, SubstreamBox,
     },
     relay::STOP_PROTOCOL_NAME,
 };
 use tokio::time::{Instant, Sleep, sleep_until};
+
+use crate::classes::{Classes, PerClass};
 
 /// The default rate, and the lowest one, in bytes per second.
 const DEFAULT_RATE: u64 = 4 << 20;
@@ -28,47 +31,63 @@ const RATE_MIN: u64 = 32 << 10;
 /// Maximum time for which unused capacity is kept.
 const BURST: Duration = Duration::from_millis(250);
 
-/// The capacity that all circuits share.
+/// The capacity that all circuits share. Circuits to outsiders get only a part of it.
 #[derive(Clone)]
-pub(crate) struct RelayRate(Arc<Mutex<Bucket>>);
+pub(crate) struct RelayRate {
+    bucket: Arc<Mutex<Bucket>>,
+    pub(crate) classes: Classes,
+}
 
 struct Bucket {
     bytes_per_second: u64,
     /// The time at which all relayed bytes are paid for.
     paid_at: Instant,
+    /// The same for the bytes of each class, at the rate of its budget.
+    class_paid_at: PerClass<Instant>,
 }
 
 impl RelayRate {
     /// A node whose uploads are limited relays no faster than it uploads.
     pub(crate) fn new(upload: Option<u64>) -> Self {
         let bytes_per_second = upload.unwrap_or(DEFAULT_RATE).min(DEFAULT_RATE);
-        Self(Arc::new(Mutex::new(Bucket { bytes_per_second, paid_at: Instant::now() })))
+        let now = Instant::now();
+        let bucket =
+            Bucket { bytes_per_second, paid_at: now, class_paid_at: PerClass::from_fn(|_| now) };
+        Self { bucket: Arc::new(Mutex::new(bucket)), classes: Classes::default() }
     }
 
     fn bucket(&self) -> MutexGuard<'_, Bucket> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.bucket.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn set(&self, bytes_per_second: u64) {
         self.bucket().bytes_per_second = bytes_per_second;
     }
 
-    pub(crate) fn apply(self, inner: StreamMuxerBox) -> StreamMuxerBox {
-        StreamMuxerBox::new(Muxer { inner, rate: self })
+    pub(crate) fn apply(self, peer: PeerId, inner: StreamMuxerBox) -> StreamMuxerBox {
+        StreamMuxerBox::new(Muxer { inner, peer, rate: self })
     }
 
-    /// Returns the time until which the circuit must pause, if it must.
-    fn charge(&self, bytes: usize) -> Option<Instant> {
+    /// Returns the time until which a circuit to `peer` must pause, if it must.
+    fn charge(&self, peer: &PeerId, bytes: usize) -> Option<Instant> {
+        let class = self.classes.class(peer);
+        let percent = self.classes.budget(peer).rate_percent.max(1);
         let now = Instant::now();
         let mut bucket = self.bucket();
         let seconds = bytes as f64 / bucket.bytes_per_second.max(RATE_MIN) as f64;
         bucket.paid_at = bucket.paid_at.max(now) + Duration::from_secs_f64(seconds);
-        (bucket.paid_at > now + BURST).then(|| bucket.paid_at - BURST)
+        let of_class = &mut bucket.class_paid_at[class];
+        *of_class =
+            (*of_class).max(now) + Duration::from_secs_f64(seconds * 100.0 / percent as f64);
+
+        let paid_at = bucket.class_paid_at[class].max(bucket.paid_at);
+        (paid_at > now + BURST).then(|| paid_at - BURST)
     }
 }
 
 struct Muxer {
     inner: StreamMuxerBox,
+    peer: PeerId,
     rate: RelayRate,
 }
 
@@ -88,8 +107,13 @@ impl StreamMuxer for Muxer {
         context: &mut Context<'_>,
     ) -> Poll<io::Result<SubstreamBox>> {
         let inner = ready!(self.inner.poll_outbound_unpin(context))?;
-        let stream =
-            Outbound { inner, rate: self.rate.clone(), is_circuit: None, pauses: [None, None] };
+        let stream = Outbound {
+            inner,
+            peer: self.peer,
+            rate: self.rate.clone(),
+            is_circuit: None,
+            pauses: [None, None],
+        };
         Poll::Ready(Ok(SubstreamBox::new(stream)))
     }
 
@@ -108,6 +132,7 @@ impl StreamMuxer for Muxer {
 /// A stream that this node has opened.
 struct Outbound {
     inner: SubstreamBox,
+    peer: PeerId,
     rate: RelayRate,
     /// `None` before the first write, which proposes the protocol.
     is_circuit: Option<bool>,
@@ -128,7 +153,7 @@ impl Outbound {
         }
         let bytes = ready!(transfer(Pin::new(&mut self.inner), context))?;
         if self.is_circuit == Some(true) {
-            *pause = self.rate.charge(bytes).map(|end| Box::pin(sleep_until(end)));
+            *pause = self.rate.charge(&self.peer, bytes).map(|end| Box::pin(sleep_until(end)));
         }
         Poll::Ready(Ok(bytes))
     }

@@ -92,31 +92,32 @@ pub fn owners(home: &Path) -> Result<BTreeMap<String, String>, PeersError> {
     Ok(peers.owners)
 }
 
-/// Returns the known nodes of a group, with the most useful for a link first. `own` is the store's
-/// node if that is running.
-pub fn in_group(home: &Path, document: &Document, own: Option<Ticket>) -> Vec<Ticket> {
-    const ALIVE_HOURS: u64 = 24;
+/// Returns `true` if a store knows a node of its group: from the document, its link or its peers.
+pub fn knows_nodes(home: &Path, document: &Document) -> bool {
+    !document.terms().peers.is_empty()
+        || !Ties::read(home).unwrap_or_default().nodes.is_empty()
+        || book::read(home).values().any(|entry| entry.group == Some(document.first()))
+}
 
+/// Returns the nodes that a document lists, with the most useful for a link first. Links end up in
+/// repositories, and only these nodes have agreed to that. `own` is the store's running node.
+pub fn listed(home: &Path, document: &Document, own: Option<Ticket>) -> Vec<Ticket> {
     /// A node, with the last hour in which it was online.
     struct Sighting {
         ticket: Ticket,
         hour: u64,
     }
-    let linked = Ties::read(home).unwrap_or_default().nodes;
-    let named = document.terms().peers.iter().chain(&linked).flat_map(|ticket| ticket.parse());
-    let named =
-        named.map(|ticket| Sighting { ticket: Ticket { attester: None, ..ticket }, hour: 0 });
     let own = own.map(|ticket| Sighting { ticket, hour: book::this_hour() });
-    let remembered =
-        book::read(home).into_iter().filter(|(_, entry)| entry.group == Some(document.first()));
-    let remembered = remembered.filter_map(|(node, entry)| {
+    let remembered = book::read(home).into_iter().filter_map(|(node, entry)| {
         Some(Sighting { ticket: from_addresses(&node, &entry.addresses)?, hour: entry.seen })
     });
 
-    let mut all = Vec::<Sighting>::new();
-    for mut new in named.chain(own).chain(remembered) {
+    let listed = document.terms().peers.iter().flat_map(|ticket| ticket.parse());
+    let mut all = Vec::from_iter(
+        listed.map(|ticket| Sighting { ticket: Ticket { attester: None, ..ticket }, hour: 0 }),
+    );
+    for mut new in own.into_iter().chain(remembered) {
         let Some(known) = all.iter_mut().find(|known| known.ticket.node == new.ticket.node) else {
-            all.push(new);
             continue;
         };
         new.ticket.addresses.retain(|address| !known.ticket.addresses.contains(address));
@@ -125,15 +126,7 @@ pub fn in_group(home: &Path, document: &Document, own: Option<Ticket>) -> Vec<Ti
         known.ticket.addresses.truncate(TICKET_ADDRESSES_MAX);
         known.hour = known.hour.max(new.hour);
     }
-    // Anyone can run nodes for a public group. They must not displace a listed one that is alive.
-    let listed =
-        Vec::<Ticket>::from_iter(document.terms().peers.iter().flat_map(|ticket| ticket.parse()));
-    let is_preferred = |node: &Sighting| {
-        book::this_hour().saturating_sub(node.hour) <= ALIVE_HOURS
-            && listed.iter().any(|listed| listed.node == node.ticket.node)
-    };
-    all.sort_by_key(|node| {
-        Reverse((has_public_address(&node.ticket), is_preferred(node), node.hour))
-    });
+
+    all.sort_by_key(|node| Reverse((has_public_address(&node.ticket), node.hour)));
     all.into_iter().map(|node| node.ticket).collect()
 }

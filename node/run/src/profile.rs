@@ -30,6 +30,8 @@ mod launcher;
 mod manifest;
 #[doc(hidden)]
 pub mod projects;
+#[doc(hidden)]
+pub mod refuted;
 mod variables;
 
 use std::{

@@ -71,6 +71,14 @@ pub trait Frontend: Send + Sync {
         compat::notices::send_as_text(self, &notice);
     }
 
+    /// Like [`Frontend::passphrase`], for the key of a group's admin. Only a person may supply it.
+    #[doc(hidden)]
+    fn admin_passphrase(
+        &self,
+    ) -> std::result::Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
+        Err("the admin's key needs a passphrase".into())
+    }
+
     /// Shows a failure other than the first one, which becomes the error of the operation.
     #[doc(hidden)]
     fn also_failed(&self, _failed: &realise::Failed) {}

@@ -1,6 +1,8 @@
 //! Joins, follows and changes a group, and does a member's work.
 
+pub mod admin_key;
 mod agenda;
+pub mod agreement;
 mod builder_keys;
 pub(crate) mod contact;
 mod disk_space;
@@ -17,6 +19,7 @@ pub mod member_builds;
 mod membership;
 pub(crate) mod nodes;
 mod offered_archives;
+mod own_statements;
 mod privacy;
 pub mod pushing;
 pub mod rival_versions;

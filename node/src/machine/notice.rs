@@ -11,7 +11,9 @@ use protocol::{id::ActionId, key::AttesterKey, name::Name};
 use trust::verdict::Verdict;
 
 use super::Error;
-use crate::{namesake::Namesake, realise::RealiseError, set_updates::SetUpdate, setup::Setup};
+use crate::{
+    namesake::Namesake, realise::RealiseError, set_updates::SetUpdate, setup::Setup, trails::Fault,
+};
 
 /// Something that the user should know, and that does not make an operation fail. All texts may
 /// come from other people.
@@ -85,6 +87,13 @@ pub enum Notice<'n> {
         voters: &'n [&'n str],
     },
     DissentUnknown(&'n Error),
+    /// A step is accepted only with the votes of builders that this machine has caught cheating.
+    CheatInQuorum {
+        name: &'n Name,
+        voters: &'n [&'n Name],
+    },
+    /// The bytes of an installed or pinned program are not accepted.
+    FaultyProgram(&'n Fault),
     /// The group's packages are being evaluated, to find the one that has an action.
     SearchingSet,
     SearchUnfinished,

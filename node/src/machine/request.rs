@@ -20,6 +20,11 @@ pub(crate) struct Request {
     pub(crate) purpose: Purpose,
     /// Replaces the configured policy and that of the group.
     pub(crate) policy: Option<Value>,
+    /// `true` if the user has typed the policy, so that no local build can waive it.
+    pub(crate) is_binding: bool,
+    /// `true` if the call builds, seeds or reports for the group. Each user then applies the rule
+    /// that they have agreed to, so this machine's does not matter.
+    pub(crate) is_for_others: bool,
     /// A further voter and mirror, for one package.
     pub(crate) author: Option<AuthorLink>,
     pub(crate) authorship: Authorship,
@@ -57,6 +62,11 @@ impl Call {
     /// `policy` replaces the configured one and that of the group.
     pub fn with_policy(&self, policy: Option<Value>) -> Self {
         self.with(|request| request.policy = policy)
+    }
+
+    /// With `is_binding`, an execution on this machine is only one of the policy's votes.
+    pub fn with_binding_policy(&self, is_binding: bool) -> Self {
+        self.with(|request| request.is_binding = is_binding)
     }
 
     /// `directory` is absolute, and serves as a further mirror.

@@ -1,12 +1,13 @@
 //! Collects, judges and signs votes.
 
-mod dissent;
+pub(crate) mod dissent;
 pub mod judging;
 pub(crate) mod lineage;
 pub mod listings;
 pub mod packages;
 pub(crate) mod peers;
 pub mod producers;
+pub mod programs;
 pub(crate) mod roster;
 pub(crate) mod signing;
 pub mod summaries;

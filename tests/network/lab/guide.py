@@ -56,7 +56,7 @@ class Guide(LabCase):
         self.assertEqual(user.shell(f"{user.store}/bin/jq -n '6 * 7'").stdout, "42\n")
         self.assertEqual(user.json("store ls"), [], "the user has built something")
 
-    def test_group_outlives_its_founder_a_move_and_a_restart(self):
+    def test_group_outlives_its_server_a_move_and_a_restart(self):
         server, spare = map(self.lab.server, ["server", "spare"])
         laptop, user = map(self.lab.laptop, ["laptop", "user"])
         for content in downloads():
@@ -72,7 +72,7 @@ class Guide(LabCase):
         until(lambda: all("version 2" in node.run("node status") for node in (spare, laptop)))
         self.assertEqual(user.shell("mkdir project && cd project && assize use jq").returncode, 0)
         server.kill()
-        self.install_as_newcomer("without-founder")
+        self.install_as_newcomer("without-server")
         pinned = self.lab.laptop("colleague").shell("cd project && assize shell --yes -- jq -n 1")
         self.assertEqual(pinned.stdout, "1\n", pinned)
 
@@ -87,5 +87,5 @@ class Guide(LabCase):
         for machine in (laptop, spare, server):
             machine.start()
         self.install_as_newcomer("after-restart")
-        server.run("group change --only jq numbers --delay 0s --yes")
+        laptop.run("group change --only jq numbers --delay 0s --yes")
         until(lambda: user.can("fetch numbers.squares"))

@@ -55,6 +55,7 @@ pub(crate) fn result(kind: &str, list: &[u8]) -> String {
     let chosen = Document::parse(&read("chosen")).unwrap();
     match kind {
         "home" => sign(&root.join("a"), &store, &chosen),
+        "members" => count_members(root, &store, chosen),
         _ => ask(root, &store, chosen),
     }
 }
@@ -63,6 +64,20 @@ fn ingest(store: &Store, file: &[u8]) {
     store
         .ingest(evidence::read(file).unwrap().map(|item| item.unwrap().verify().unwrap()))
         .unwrap();
+}
+
+fn count_members(root: &Path, store: &Arc<Store>, chosen: Document) -> String {
+    let mut chain = Chain::new(chosen, 0).unwrap();
+    for file in (2..).map_while(|number| fs::read(root.join(format!("group/{number}"))).ok()) {
+        chain.adopt(Document::parse(&file).unwrap(), 0).unwrap();
+    }
+    let (cache, group) = (Cache::new(store.home()), chain.current());
+    let trust = TrustState::new(store.clone(), group.members().clone(), None, None).unwrap();
+
+    let agreed = trust.last_agreed(&chain, &chain.versions()[0], &cache).unwrap();
+    let tags = trust.member_nodes(group, &cache).unwrap().into_values();
+    let nodes = tags.filter(|tag| *tag == group.node_tag(&[3; 32])).count();
+    format!("ok\nagreed {}\nnodes {nodes}", agreed.terms().number)
 }
 
 fn sign(home: &Path, store: &Store, chosen: &Document) -> String {

@@ -100,7 +100,9 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
             let feed = Vec::from_iter(protocol::evidence::read(&bytes).unwrap().map(statement));
             return Some(format!("ok\n{}", blake3::hash(&node::mirror::index::write(&feed))));
         }
-        "mirror" | "home" | "excerpt" => return Some(mirror_vectors::result(kind, &bytes)),
+        "mirror" | "home" | "excerpt" | "members" => {
+            return Some(mirror_vectors::result(kind, &bytes));
+        }
         "swarm" | "heads" | "pass" | "link" => return Some(swarm_vectors::result(kind, &bytes)),
         "public" | "sigstore" => return Some(envelope_vectors::result(kind, &bytes)),
         "id" => parse::<NarHash>(&bytes),

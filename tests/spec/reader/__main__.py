@@ -18,6 +18,7 @@ import builds
 import curve
 import envelopes
 import groups
+import members
 import mirrors
 import misreadings
 import statements
@@ -85,6 +86,7 @@ READERS = {
     "graph": builds.graph,
     "feed": lambda data: ["ok", blake3(groups.index(data)).hex()],
     "mirror": lambda data: mirrors.Client(data).result(),
+    "members": members.result,
     "home": mirrors.home,
     "excerpt": mirrors.excerpt,
     "roster": roster,

@@ -1,4 +1,4 @@
-"""Creates the test vectors of SPEC §24.3 and §25 with the reader's encoder. The vectors are committed.
+"""Creates the test vectors of SPEC §24.3 to §25 with the reader's encoder. The vectors are committed.
 
 Each result is stated here, not computed. `ASSIZE_BLESS=1` adds the messages for the rejected vectors.
 """
@@ -9,6 +9,7 @@ from typing import Any
 
 import curve
 import groups
+import members
 from encoding import base32, encode, id_text, key_text
 from hashes import blake3, derive
 from mirrors import FEED, MEMBER, SECRET
@@ -30,6 +31,10 @@ def document(previous: bytes | None = None, name: str = "g", signer: bytes = ADM
     }
     if previous:
         terms |= {"number": 2, "previous": group_id(previous), "first": group_id(previous)}
+    return signed(terms, signer)
+
+
+def signed(terms: dict[str, Any], signer: bytes = ADMIN) -> bytes:
     body = json.dumps(terms, separators=(",", ":"))
     signature = curve.sign(signer, b"assize 2026-12 group\n" + derive("group", body.encode(), month="2026-12"))
     return f"{body}\n\n{key_text(curve.public(signer))} {base32(signature)}\n".encode()
@@ -180,5 +185,47 @@ def excerpts() -> None:
     case("forged_last_entry", valid, [checkpoint, forged(last)])
 
 
-for make in (acknowledgements, clients, homes, excerpts):
+def approvals() -> None:
+    secrets = {name: bytes([byte]) * 32 for byte, name in enumerate("abcd", start=4)}
+
+    def chain(*rules: str) -> Files:
+        """Returns one version for each text, whose letters are the members. A majority must agree."""
+        documents: list[bytes] = []
+        for names in rules:
+            terms = json.loads(groups.sections(FIRST)[0]) | {"number": len(documents) + 1}
+            terms["roster"]["attesters"] = {name: {"key": key_text(curve.public(secrets[name]))} for name in names}
+            terms["policy"]["rule"] = {"atLeast": "majority", "of": list(names)}
+            if documents:
+                terms |= {"previous": group_id(documents[-1]), "first": group_id(documents[0])}
+            documents.append(signed(terms))
+        return {f"group/{number}" if number > 1 else "chosen": data for number, data in enumerate(documents, start=1)}
+
+    def case(name: str, files: Files, agreed: int, nodes: int = 0, **signers: list[Any]) -> None:
+        """A number stands for the approval of that version, and bytes for the name of that node."""
+        first = groups.version(files["chosen"]).id
+
+        def body(item: Any) -> Item:
+            if isinstance(item, int):
+                version = group_id(files[f"group/{item}"])
+                return ["release", f"agree-{base32(first)[:16]}", str(item), version, ZEROS, 1, None]
+            if isinstance(item, bytes):
+                return ["release", f"node-{base32(first)[:16]}", "1", members.node_tag(first, item), ZEROS, 1, None]
+            return list(item)
+
+        known = [entry for who, items in signers.items() for entry in feed(*map(body, items), secret=secrets[who])]
+        write(f"approval/ok_{name}.members", files | {"known": file(*known)}, f"agreed {agreed}\nnodes {nodes}\n")
+
+    case("same_rule", chain("abc", "abc"), 2)
+    case("one_of_three", chain("abc", "a"), 1, a=[2])
+    case("new_members", chain("abc", "ad"), 1, a=[2], d=[2])
+    case("quorum_with_removed_member", chain("abc", "ad"), 2, a=[2], c=[2])
+    case("retracted", chain("abc", "ad"), 1, a=[2], c=[2, ["retract", 0, 0]])
+    case("two_versions_of_one_rule", chain("abc", "abd", "abd"), 3, a=[2], b=[3])
+    case("two_rules", chain("abc", "abd", "ad"), 1, a=[2], b=[3])
+    case("step_by_step", chain("abc", "abd", "ad"), 3, a=[2, 3], b=[2], d=[3])
+    case("skipped_rule", chain("abc", "a", "abd"), 3, a=[3], b=[3])
+    case("nodes", chain("abc", "ab"), 1, 1, a=[members.NODE], b=[members.NODE, ZEROS], c=[members.NODE])
+
+
+for make in (acknowledgements, clients, homes, excerpts, approvals):
     make()

@@ -106,6 +106,8 @@ MISREADINGS = {
     "retracted acknowledgements": "24.3",
     "ids ordered as text": "24.3",
     "versions of checkpoints": "25.5",
+    "agreed members by their names": "24.6",
+    "approvals of the new members": "24.6",
 }
 
 active = None

@@ -106,6 +106,8 @@ struct Peer {
     arrival: u64,
     since: Time,
     used_at: Time,
+    /// `true` if the peer has had the chance to show a pass, and has not done so.
+    is_outsider: bool,
 }
 
 impl Origin {
@@ -173,8 +175,16 @@ impl<N: Copy + Ord + Hash> Peering<N> {
 
     pub fn connected(&mut self, node: N, direction: Direction, now: Time) {
         self.arrivals += 1;
-        self.peers
-            .insert(node, Peer { direction, arrival: self.arrivals, since: now, used_at: now });
+        self.peers.insert(
+            node,
+            Peer {
+                direction,
+                arrival: self.arrivals,
+                since: now,
+                used_at: now,
+                is_outsider: false,
+            },
+        );
         let Some(known) = self.known.get_mut(&node) else { return };
         known.dialled_at = None;
         known.failures = 0;
@@ -200,6 +210,11 @@ impl<N: Copy + Ord + Hash> Peering<N> {
     /// Keeps a peer for a while, because it transfers pieces or serves as a relay.
     pub fn used(&mut self, node: &N, now: Time) {
         self.peers.entry(*node).and_modify(|peer| peer.used_at = now);
+    }
+
+    /// Marks a peer as one of those that lose their place first.
+    pub fn set_outsider(&mut self, node: &N, is_outsider: bool) {
+        self.peers.entry(*node).and_modify(|peer| peer.is_outsider = is_outsider);
     }
 
     fn absent(&self) -> impl Iterator<Item = (&N, &Known)> {
@@ -282,7 +297,7 @@ impl<N: Copy + Ord + Hash> Peering<N> {
         (is_unused || peers.len() > OUTGOING_PEERS_MAX).then_some(**node)
     }
 
-    /// Makes room at the expense of the addresses with the most peers. Their older half stays, so a
+    /// Makes room at the expense of outsiders, and of the addresses with the most peers. Their older half stays, so a
     /// flood cannot replace everyone. Of the others, the one that has been idle longest goes.
     fn surplus_incoming(&self) -> Option<N> {
         if self.peers.len() <= PEERS_PER_ADDRESS_MAX {
@@ -299,11 +314,22 @@ impl<N: Copy + Ord + Hash> Peering<N> {
         if total <= INCOMING_PEERS_MAX && most <= PEERS_PER_ADDRESS_MAX {
             return None;
         }
+        // While no single address has too many peers, any outsider can make the room.
+        let has_outsider =
+            |peers: &Vec<(&N, &Peer)>| peers.iter().any(|(_, peer)| peer.is_outsider);
+        if most <= PEERS_PER_ADDRESS_MAX && by_address.values().any(has_outsider) {
+            by_address.values_mut().for_each(|peers| peers.retain(|(_, peer)| peer.is_outsider));
+        }
+
+        let most = by_address.values().map(Vec::len).max()?;
         let mut peers =
             Vec::from_iter(by_address.into_values().filter(|peers| peers.len() == most).flatten());
+        if has_outsider(&peers) {
+            peers.retain(|(_, peer)| peer.is_outsider);
+        }
         peers.sort_by_key(|(_, peer)| peer.arrival);
         // The latest peer is the one that needs the room.
-        peers.pop();
+        peers.pop_if(|(_, peer)| !peer.is_outsider);
         peers[peers.len() / 2..].iter().min_by_key(|(_, peer)| peer.used_at).map(|(node, _)| **node)
     }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use node::machine::{MemberError, group::pushing};
 use report::exit::{CliError, Code};
 
-use super::{draft::Draft, review_draft, tell_how_to_publish};
+use super::{draft::Draft, join::tell_how_to_publish, review_draft, warn_of_exposed_admin};
 use crate::{
     commands::{join, push::Push},
     context::Context,
@@ -43,13 +43,18 @@ impl Change {
         }
         review_draft(context, previous.as_ref(), &document, self.yes)?;
         call.sign_group(&mut document)?;
+        warn_of_exposed_admin(context, &document, self.push.is_some())?;
+
+        // The review has shown only this change. An earlier one may be a thief's.
         let plan = call.plan_join(document.clone(), None)?;
-        call.join(plan)?;
+        let is_agreed_so_far = machine.open_change()?.is_none();
+        call.join(if is_agreed_so_far { plan } else { plan.without_agreeing() })?;
+
         let Some(place) = self.push.or(pushing::remembered(machine)?) else {
             tell_how_to_publish(context, &document);
             return join::print_link(context, &document);
         };
-        Push::run_and_remember(&place, context).map_err(|error| {
+        Push::announce_and_remember(&place, context).map_err(|error| {
             error.detail("the version exists; run `assize push DESTINATION` to publish it")
         })
     }

@@ -25,7 +25,7 @@ const DELAY: Duration = Duration::from_hours(3 * 24);
 /// Print an unsigned document: the next version of your group, or a new group
 ///
 /// A new group has you as its admin, your roster as its members, and the built-in packages. A
-/// majority of the members must agree. From the second member on, that number stays.
+/// majority of the members must agree, however many there are.
 ///
 /// The draft is JSON, which you can edit. It expires in a year. Its package set becomes public,
 /// unless the group is private.
@@ -137,7 +137,7 @@ fn publish_set(context: &Context) -> Result<(), CliError> {
     // The draft is valid even if this fails.
     let pushed = pushing::remembered(&context.machine)?
         .filter(|place| Push::to(place.clone()).write(context).is_ok());
-    match (pushed, super::publishing_step(context, &group)) {
+    match (pushed, super::join::publishing_step(context, &group)) {
         (Some(place), _) => context.tell(&output::plain(&format!(
             "pushed the new package set to `{}`, so that the other admins can review it",
             place.display()

@@ -18,12 +18,14 @@ use report::{
 
 use super::{
     draft::{self, Draft, Node},
+    warn_of_exposed_admin,
     workflow::Workflow,
 };
 use crate::{
     commands::{join, push::Push},
     confirm,
     context::Context,
+    passphrase,
 };
 
 /// The time for which votes count without news. It outlasts a holiday.
@@ -36,9 +38,10 @@ const KEY_FILE: &str = "ci.key";
 
 /// Found a group: draft its document, sign it, join it, and publish it
 ///
-/// On a terminal, asks for what the options omit. You become the admin, and a majority of the members
-/// must agree on each package. Votes count for 30 days after a member's last signature. Prints the
-/// link, and what each member does next.
+/// On a terminal, asks for what the options omit, and creates an admin's key with a passphrase. With
+/// `--yes`, this machine's own key is the admin. A majority of the members must agree on each package.
+/// Votes count for 30 days after a member's last signature. Prints the link, and what each member does
+/// next.
 ///
 /// Without `--mirror` or `--node`, the link leads to this machine's node.
 #[derive(clap::Args, Debug)]
@@ -72,7 +75,11 @@ impl Start {
             return Err(CliError::new(Code::Failed, format!("this store has already joined `{}`", group.terms().name))
                 .hint("run `assize group draft` to change that group, or use another store with `--home DIR`"));
         }
-        let place = self.complete(context)?;
+        let asks = !self.yes && confirm::can_ask(context.json);
+        let place = self.complete(asks)?;
+        if asks {
+            create_admin_key(context)?;
+        }
         let job = self
             .ci
             .as_ref()
@@ -98,6 +105,7 @@ impl Start {
             let _ = fs::remove_file(KEY_FILE);
         }
         let document = joined?;
+        warn_of_exposed_admin(context, &document, self.push.is_some())?;
         if let Some((directory, install)) = job {
             let workflows = directory.join(".github/workflows");
             fs::create_dir_all(&workflows)?;
@@ -111,7 +119,7 @@ impl Start {
         };
         // A job's repository is not this machine's mirror.
         let pushed = match self.push {
-            Some(_) => Push::run_and_remember(&place, &silent),
+            Some(_) => Push::announce_and_remember(&place, &silent),
             None => Push::to(place.clone()).run(&silent).map(drop),
         };
         pushed.map_err(|error| {
@@ -138,8 +146,7 @@ impl Start {
     }
 
     /// Asks for the missing options. Returns the destination, if the group has a mirror.
-    fn complete(&mut self, context: &Context) -> Result<Option<PathBuf>, CliError> {
-        let asks = !self.yes && confirm::can_ask(context.json);
+    fn complete(&mut self, asks: bool) -> Result<Option<PathBuf>, CliError> {
         let draft = &mut self.draft;
         if !draft.admin.is_empty() {
             return Err(CliError::new(Code::Usage, "further admins would have to sign too")
@@ -195,6 +202,25 @@ impl Start {
         }
         Ok(place)
     }
+}
+
+/// Gives the group an admin that a node cannot use, so that breaking into this machine is not enough.
+fn create_admin_key(context: &Context) -> Result<(), CliError> {
+    let keys = context.machine.keys();
+    if keys.admin()?.is_some() {
+        return Ok(());
+    }
+
+    context.machine.create_home()?;
+    output::print_error(
+        "Choose a passphrase for the admin's key. Every change of the group needs it.",
+    );
+    keys.create_admin(&passphrase::admin_passphrase(true)?)?;
+    context.tell(&format!(
+        "Copy {} to another machine. Without it, the group can never change.",
+        quote_path(&keys.admin_path())
+    ));
+    Ok(())
 }
 
 fn job_name() -> Name {

@@ -1,4 +1,4 @@
-//! Tells the operator of each dissent and equivocation: in the log, in `assize node status`, and
+//! Tells the operator of each dissent, equivocation and change of the rule: in the log, in `assize node status`, and
 //! through the command in the setting `alert`.
 
 use std::{
@@ -13,12 +13,12 @@ use std::{
 use node::{
     Machine,
     judgement::TrustState,
-    machine::{Call, group::duties::Lookout},
+    machine::{Call, group::duties::Lookout, release::verifying::sha256},
     records::Records,
 };
 use platform::process;
 use report::{
-    disputes,
+    agreement, disputes,
     exit::{CliError, Code},
     findings::{self, Finding},
     output::{self, Line},
@@ -28,6 +28,9 @@ use store::Store;
 
 /// Maximum number of open alerts. A lying member can cause any number of disagreements.
 const ALERTS_MAX: usize = 10_000;
+
+/// The kind of the alert that asks a member to approve a change.
+const APPROVAL: &str = "approval";
 
 /// Timeout for the operator's command.
 const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
@@ -45,8 +48,17 @@ fn file(home: &Path) -> Records {
     Records(home.join("alerts.json"))
 }
 
-pub(super) fn open(home: &Path) -> io::Result<Vec<String>> {
-    Ok(file(home).read_or_discard::<Alert>()?.into_values().map(|alert| alert.text).collect())
+/// The texts of the open alerts.
+pub(super) struct Open {
+    pub(super) texts: Vec<String>,
+    /// Number of those that `assize audit list` explains.
+    pub(super) disagreements: usize,
+}
+
+pub(super) fn open(home: &Path) -> io::Result<Open> {
+    let all = file(home).read_or_discard::<Alert>()?;
+    let disagreements = all.keys().filter(|id| !id.starts_with(APPROVAL)).count();
+    Ok(Open { texts: all.into_values().map(|alert| alert.text).collect(), disagreements })
 }
 
 /// Brings the open alerts up to date. `log` gets the new ones.
@@ -84,6 +96,11 @@ fn texts(
         output::plain(&String::from_iter(line.parts.into_iter().map(|(_, text)| text)))
     };
     let mut found = BTreeMap::new();
+    if let Some(change) = call.machine.open_change()?.filter(|change| change.needs_own_approval) {
+        // The key stays while only the package sets change, so the alert is delivered once.
+        let rule = sha256(report::group::rule_changes(&change).concat().as_bytes());
+        found.insert(format!("{APPROVAL} {rule}"), agreement::request(&change.current));
+    }
     for voter in disputes::equivocations(trust, store)?.iter().filter(|found| found.who.is_some()) {
         found.insert(format!("equivocation {}", voter.key), text(disputes::equivocation(voter)));
     }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use node::{
-    driver::NodeEvent,
+    driver::{NodeEvent, restart::RESTARTED},
     machine::{
         Error, Event, Frontend, Reach,
         group::{
@@ -86,6 +86,16 @@ struct Background {
 /// Returns the file with the current failure of each chore.
 pub(super) fn troubles(home: &Path) -> Records {
     Records(home.join("troubles.json"))
+}
+
+/// Shows a restart of the network in the node's status, until the node is started again.
+pub(super) fn note_restart(home: &Path, event: &NodeEvent) {
+    if let NodeEvent::Warning { message } = event
+        && message.starts_with(RESTARTED)
+    {
+        // The log has the message even if the disk is full.
+        let _ = troubles(home).change(|all| all.insert(RESTARTED.into(), message.clone()));
+    }
 }
 
 /// Returns `true` if a warning in the log says that a member cannot build one package, or any.
@@ -183,14 +193,15 @@ impl Shared {
         let machine = &context.machine;
         let call = context.call();
         if let Some(own) = machine.keys().attester()?
-            && (machine.unacknowledged(store)?.is_some() || node::attest::is_head_due(store, &own)?)
+            && (!machine.owed_statements(store)?.is_empty()
+                || node::attest::is_head_due(store, &own)?)
         {
             // A mirror may know entries of this key that the store has lost. Another chore reports
             // the failure to ask.
             let _ = call.ask_mirrors(store);
             let attester = call.attester(machine.unlock_silently(machine.key()?)?, Reach::Peers);
-            if let Some(group) = machine.unacknowledged(store)? {
-                attester.append(store, group.acknowledge())?;
+            for body in machine.owed_statements(store)? {
+                attester.append(store, body)?;
             }
             attester.refresh_head(store)?;
         }

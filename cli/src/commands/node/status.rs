@@ -22,7 +22,7 @@ pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
     let node = NodeClient::connect(machine.home())?;
     let call = context.call();
     let status = call.block_on(async move { node.status().await })??;
-    let alerts = alerts::open(machine.home())?;
+    let alerts::Open { texts: alerts, disagreements } = alerts::open(machine.home())?;
     let mut troubles =
         Vec::from_iter(chores::troubles(machine.home()).read_or_discard::<String>()?.into_values());
     if machine.group().unwrap_or_default().is_some_and(|group| tickets::has_moved(&group, &status))
@@ -43,10 +43,10 @@ pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
     lines.extend(troubles.iter().map(|text| format!("warning    {text}")));
     lines.extend(alerts.iter().take(ALERTS_SHOWN_MAX).map(|text| format!("alert      {text}")));
     lines.iter().try_for_each(|line| output::say(&output::plain(line)))?;
-    if !alerts.is_empty() {
+    if disagreements > 0 {
         context.tell(&format!(
             "{} in all; run `assize audit list`",
-            output::count(alerts.len(), "disagreement")
+            output::count(disagreements, "disagreement")
         ));
     }
     Ok(ExitCode::SUCCESS)

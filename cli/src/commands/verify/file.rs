@@ -74,6 +74,12 @@ impl FileArgs {
         let counterpart = &checked.built.counterpart;
         let difference = if counterpart.is_equal() { None } else { compare(counterpart)? };
         print(context, &check, &checked, difference.as_ref())?;
+        if counterpart.is_equal() && checked.built.is_refused {
+            let message = "the votes for this build do not satisfy `--policy`";
+            return Err(CliError::new(super::refusal(&checked.built.judged), message).hint(
+                "wait for more votes, or leave out `--policy` to rely on the build on this machine",
+            ));
+        }
         if counterpart.is_equal() {
             return Ok(ExitCode::SUCCESS);
         }
@@ -198,7 +204,8 @@ fn print(
     checked: &Checked,
     difference: Option<&Difference>,
 ) -> std::io::Result<()> {
-    let Checked { source, derived, built: Built { counterpart, judged, basis } } = checked;
+    let Checked { source, derived, built: Built { counterpart, judged, basis, is_refused } } =
+        checked;
     let Counterpart { output, path, expected, omitted, .. } = counterpart;
     let file = check.path.to_string_lossy();
     let sum = check.subject.forms[0].sha256();
@@ -209,7 +216,8 @@ fn print(
             "path": path, "expectedSha256": expected.sha256(), "equal": counterpart.is_equal(),
             "difference": difference, "reproducedBy": Vec::from_iter(judged.reproducers.keys()),
             "inputs": basis.inputs, "uncompiled": basis.uncompiled, "fromSource": basis.is_from_source,
-            "omitted": omitted, "derivedBuildFile": derived,
+            "prebuiltFiles": basis.prebuilt,
+            "accepted": !is_refused, "omitted": omitted, "derivedBuildFile": derived,
         });
         return output::json("verification", &data);
     }

@@ -8,7 +8,7 @@ use node::{
     machine::{
         Call,
         inspect::namesakes::Search,
-        list_sources, ran_without_outputs,
+        list_sources, prebuilt, ran_without_outputs,
         votes::{
             judging::needs_own_vote,
             listings::Label,
@@ -51,6 +51,7 @@ impl Explainer<'_> {
         let Self { context, call, store, all } = *self;
         let Some(deciding) = package.deciding_step() else { return Ok(Code::Pending.into()) };
         let prebuilt = package.root().and_then(|root| root.about.prebuilt.as_ref());
+        let prebuilt_files = prebuilt::find(&package.evaluation);
         let has_inputs = |last: &&Step| {
             package.steps.iter().all(|step| step.source.is_some() || step.action == last.action)
         };
@@ -58,18 +59,17 @@ impl Explainer<'_> {
         let namesake = self.namesake(package)?;
         let lists_steps = all || last.is_none() && (context.json || !deciding.is_contested());
         if !context.json {
-            // The list has one line for each step, so the opening goes to stderr then.
-            match lists_steps {
-                true => self
-                    .opening(package, deciding)?
-                    .iter()
-                    .for_each(|line| context.tell(&line.paint())),
-                false => self.print_step(package, deciding)?,
+            let mut origins =
+                report::prebuilt::explained(&prebuilt_files).into_iter().map(Line::new);
+            // The list has one line for each step, so everything else goes to stderr then.
+            if lists_steps {
+                let lines = self.opening(package, deciding)?.into_iter().chain(origins);
+                lines.for_each(|line| context.tell(&line.paint()));
+            } else {
+                self.print_step(package, deciding)?;
+                origins.try_for_each(|line| line.print_data())?;
             }
-            let origin = prebuilt.map(|origin| {
-                format!("prebuilt: {origin}. Votes do not prove that it matches its source")
-            });
-            let lines = origin.into_iter().chain(namesake.iter().flat_map(namesakes::brief));
+            let lines = namesake.iter().flat_map(namesakes::brief);
             lines.map(Line::new).try_for_each(|line| line.print_data())?;
         }
         let code = match last.filter(|_| !all) {
@@ -80,6 +80,7 @@ impl Explainer<'_> {
                     "version": package.version(),
                     "status": package.status(),
                     "prebuilt": prebuilt,
+                    "prebuiltFiles": prebuilt_files,
                     "verdict": last.verdict,
                     "namesake": namesake,
                 });
@@ -133,7 +134,7 @@ impl Explainer<'_> {
             Line::new(packages::reason(package, step)),
         ];
         let trust = self.call.judgement(self.store, None)?;
-        let standings = standings::all(&trust, &findings::contradictions(self.store, &trust)?);
+        let standings = standings::all(&trust, &findings::all(self.store, &trust)?);
         for name in step.voters().chain(step.dissenters()) {
             let fault = standings.get(name).and_then(BuilderStanding::fault);
             lines.extend(fault.map(|fault| standings::named(name, fault)));

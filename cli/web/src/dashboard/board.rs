@@ -71,7 +71,8 @@ impl Board {
         let mut steps = BTreeSet::new();
         for listing in listings::programs(call)? {
             let package = listings::judge(call, &judgement, &listing)?;
-            let summary = summaries::for_program(store, &judgement, &listing, package.as_ref())?;
+            let fault = node::machine::votes::programs::judge(call, store, &judgement, &listing)?;
+            let summary = summaries::for_program(&listing, package.as_ref(), fault);
             steps.extend(package.iter().flat_map(|package| &package.steps).map(|step| step.action));
             programs.push(Row { listing, summary: Some(summary), is_current: true });
         }

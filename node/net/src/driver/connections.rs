@@ -6,12 +6,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures::StreamExt as _;
 use libp2p::{
     Multiaddr, PeerId,
     core::{ConnectedPoint, transport::PortUse},
     identify,
-    swarm::{ConnectionId, FromSwarm, NetworkBehaviour as _, behaviour::ConnectionEstablished},
+    swarm::{
+        ConnectionClosed, ConnectionId, FromSwarm, NetworkBehaviour as _,
+        behaviour::ConnectionEstablished,
+    },
 };
 use protocol::limits::TICKET_ADDRESSES_MAX;
 use replication::{Input, peering::Direction};
@@ -113,6 +115,12 @@ impl ConnectedPeer {
     }
 }
 
+/// Returns the id of a connection that does not exist. libp2p-relay 0.22 forgets a peer when its only
+/// reservation expires, and panics if a renewal was under way. This connection keeps the peer known.
+fn placeholder() -> ConnectionId {
+    ConnectionId::new_unchecked(0)
+}
+
 impl Driver {
     pub(super) fn on_opened(&mut self, peer: PeerId, id: ConnectionId, endpoint: ConnectedPoint) {
         let address = endpoint.get_remote_address().clone();
@@ -138,7 +146,18 @@ impl Driver {
         let group = addresses::group(&address);
         let direction = if is_incoming { Direction::Incoming(group) } else { Direction::Outgoing };
         self.dials.peering.connected(peer, direction, self.now());
+        self.classify(peer);
         self.shed_peers();
+        let endpoint = &self.connected[&peer].connections[&id].endpoint;
+        self.swarm.behaviour_mut().relay.on_swarm_event(FromSwarm::ConnectionEstablished(
+            ConnectionEstablished {
+                peer_id: peer,
+                connection_id: placeholder(),
+                endpoint,
+                failed_addresses: &[],
+                other_established: 1,
+            },
+        ));
         self.emit(NodeEvent::Connected { node: peer.to_string(), address });
         // A peer whose key is not an Ed25519 key can receive gossip, but is unknown to the
         // replicator.
@@ -150,7 +169,7 @@ impl Driver {
 
     pub(super) fn on_closed(&mut self, peer: PeerId, id: ConnectionId, has_failed: bool) {
         let Some(link) = self.connected.get_mut(&peer) else { return };
-        link.connections.remove(&id);
+        let Some(closed) = link.connections.remove(&id) else { return };
         let endpoints = link.connections.values().map(|connection| &connection.endpoint);
         if let Some(best) = endpoints.max_by_key(|endpoint| !endpoint.is_relayed()) {
             link.address = best.get_remote_address().clone();
@@ -159,7 +178,21 @@ impl Driver {
             }
             return;
         }
+        self.swarm.behaviour_mut().relay.on_swarm_event(FromSwarm::ConnectionClosed(
+            ConnectionClosed {
+                peer_id: peer,
+                connection_id: placeholder(),
+                endpoint: &closed.endpoint,
+                cause: None,
+                remaining_established: 0,
+            },
+        ));
+        self.on_disconnected(peer);
+    }
+
+    pub(super) fn on_disconnected(&mut self, peer: PeerId) {
         self.connected.remove(&peer);
+        self.classes.remove(&peer);
         self.dials.peering.disconnected(&peer, self.now());
         self.emit(NodeEvent::Disconnected { node: peer.to_string() });
         if let Some(node) = node_id::from_peer_id(&peer) {
@@ -244,7 +277,9 @@ impl Driver {
         self.connected.keys().for_each(|peer| _ = self.swarm.disconnect_peer_id(*peer));
         let closed = async {
             while self.connected.keys().any(|peer| self.swarm.is_connected(peer)) {
-                self.swarm.next().await;
+                if self.panics.next_event(&mut self.swarm).await.is_err() {
+                    break;
+                }
             }
         };
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;

@@ -149,6 +149,7 @@ impl Driver {
             behaviour.limits.bypass_peer_id(&node);
             behaviour.allowed.as_mut().map(|allowed| allowed.allow_peer(node));
         }
+        self.classify_all();
         Ok(())
     }
 

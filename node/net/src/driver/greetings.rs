@@ -92,6 +92,11 @@ impl Conversation {
         self.has_tried && self.heard_at.is_none()
     }
 
+    /// Returns `true` while the peer has had no chance to show a pass.
+    pub(super) fn is_new(&self) -> bool {
+        !self.has_tried && self.heard_at.is_none()
+    }
+
     /// Returns `true` until the peer has answered the first greeting.
     pub(super) fn is_opening(&self) -> bool {
         self.is_waiting && !self.has_tried
@@ -194,6 +199,7 @@ impl Driver {
         }
         let Ok(Message::Greeting(greeting)) = response else {
             conversation.start_over();
+            self.classify(peer);
             return self.notify_sync_waiters();
         };
         // A request that has overtaken this response may be newer.
@@ -217,7 +223,8 @@ impl Driver {
         conversation.version = version;
         conversation.heads = Some(heads);
         conversation.heard_at = Some(Instant::now());
-        debug!(%peer, version, is_in_group = self.is_fellow(&peer), "received a greeting");
+        self.classify(peer);
+        debug!(%peer, version, class = ?self.classes.class(&peer), "received a greeting");
         self.remember_peer(peer);
         self.learn_servers(peer, nodes);
         if has_new_pass {

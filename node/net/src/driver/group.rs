@@ -3,7 +3,10 @@
 
 use std::{cmp::Reverse, path::Path, time::Duration};
 
-use attest::{audience::Audience, group::GroupFile};
+use attest::{
+    audience::{AdmissionFile, Audience},
+    group::GroupFile,
+};
 use futures::future::join_all;
 use libp2p::PeerId;
 use protocol::{
@@ -11,10 +14,14 @@ use protocol::{
     secret::{Pass, Secret},
     swarm::Message,
 };
-use trust::{group::Chain, limits::GROUP_LIST_MAX};
+use trust::{
+    group::{Chain, admission::Admission},
+    limits::GROUP_LIST_MAX,
+};
 
 use super::{Driver, dials::parse_tickets};
 use crate::{
+    classes::{Class, Setting},
     peers::{Peers, key_of},
     query::Company,
 };
@@ -28,6 +35,7 @@ pub(super) struct Group {
     chain: Option<Chain>,
     /// The nodes in the current document.
     pub(super) listed: Peers,
+    admission: Admission,
 }
 
 impl Group {
@@ -36,7 +44,12 @@ impl Group {
         let chain = GroupFile::new(home).read().ok().flatten().map(|group| group.chain);
         let listed =
             parse_tickets(chain.as_ref().map_or(&[], |chain| &chain.current().terms().peers));
-        Self { audience: Audience::read(home), chain, listed }
+        Self {
+            audience: Audience::read(home),
+            chain,
+            listed,
+            admission: AdmissionFile::new(home).read(),
+        }
     }
 
     pub(super) fn first(&self) -> Option<GroupId> {
@@ -51,6 +64,14 @@ impl Group {
 
     pub(super) fn version(&self) -> u64 {
         self.chain.as_ref().map_or(0, |chain| chain.current().terms().number)
+    }
+
+    fn setting(&self) -> Setting {
+        match self.audience {
+            Audience::Everyone if self.chain.is_none() => Setting::NoGroup,
+            Audience::Everyone => Setting::Public,
+            Audience::Group(_) | Audience::Nobody => Setting::Private,
+        }
     }
 
     /// Returns the secret of the group's passes. Anyone can compute that of a public group.
@@ -72,6 +93,45 @@ impl Driver {
         shown.is_some() && shown == pass(self.group.secret(), peer, &self.id())
     }
 
+    fn honours_passes(&self) -> bool {
+        let Some((chain, own)) = self.group.chain.as_ref().zip(key_of(&self.id())) else {
+            return false;
+        };
+        self.group.audience == Audience::Everyone
+            || self.group.admission.honours_passes(chain.current(), &own)
+    }
+
+    /// Decides the class of a connected peer, from which each service takes its budget.
+    pub(super) fn classify(&mut self, peer: PeerId) {
+        let class = match self.group.chain.as_ref().zip(key_of(&peer)) {
+            // With `peersOnly`, the owner has chosen each peer as a reader.
+            _ if self.swarm.behaviour().allowed.is_enabled() => Class::Named,
+            // The owner's other peers are no readers of a private group.
+            _ if self.dials.peering.is_named(&peer) && self.group.setting() != Setting::Private => {
+                Class::Named
+            }
+            Some((chain, node)) => self.group.admission.class(
+                chain.current(),
+                &node,
+                self.is_fellow(&peer) && self.honours_passes(),
+            ),
+            None => Class::Outsider,
+        };
+
+        self.classes.set(peer, class);
+        let has_answered =
+            self.connected.get(&peer).is_some_and(|link| !link.conversation.is_new());
+        self.dials.peering.set_outsider(&peer, class == Class::Outsider && has_answered);
+    }
+
+    /// Classifies all peers again, after the group or the named peers have changed.
+    pub(super) fn classify_all(&mut self) {
+        self.classes.set_setting(self.group.setting());
+        for peer in Vec::from_iter(self.connected.keys().copied()) {
+            self.classify(peer);
+        }
+    }
+
     /// Returns `true` if a peer has joined the same group as this node.
     pub(super) fn is_fellow(&self, peer: &PeerId) -> bool {
         self.connected.get(peer).is_some_and(|link| self.is_valid(peer, link.conversation.pass))
@@ -79,11 +139,7 @@ impl Driver {
 
     /// Returns `true` if a peer may read archives, actions, logs and the group's documents.
     pub(super) fn is_reader(&self, peer: &PeerId) -> bool {
-        self.group.audience == Audience::Everyone
-            // With `peersOnly`, the owner has chosen each peer as a reader.
-            || self.swarm.behaviour().allowed.is_enabled()
-            || self.group.listed.peers.contains_key(peer)
-            || self.is_fellow(peer)
+        self.classes.budget(peer).may_read
     }
 
     pub(super) fn company(&self) -> Company {
@@ -104,8 +160,8 @@ impl Driver {
         number: u64,
         shown: Option<Pass>,
     ) -> Message {
-        let chain =
-            self.group.chain.iter().filter(|_| self.is_reader(peer) || self.is_valid(peer, shown));
+        let has_link = self.is_valid(peer, shown) && self.honours_passes();
+        let chain = self.group.chain.iter().filter(|_| self.is_reader(peer) || has_link);
         let found =
             chain.flat_map(Chain::versions).find(|version| version.terms().number == number);
         found.map_or(Message::Absent, |version| Message::Document(version.to_string().into()))

@@ -29,13 +29,14 @@ use super::unknown::{FeedState, UnknownFeeds};
 /// burst, only the last is published, and peers request the others.
 const PUBLISHED_STATEMENTS_MAX: usize = 256;
 
-/// Returns the attesters whose feeds are replicated in full: those in the roster, their
-/// successors, and `own`.
+/// Returns the attesters whose feeds are replicated in full: those in the roster, the group's former
+/// members whose approvals may be needed, their successors, and `own`.
 pub(super) fn followed_attesters(
     store: &Arc<Store>,
     own: Option<AttesterKey>,
 ) -> Result<BTreeSet<AttesterKey>, TrustStateError> {
-    let trust = TrustState::new(store.clone(), attest::group::roster(store.home())?, None, own)?;
+    let roster = attest::agreement::with_former_members(store.home(), own)?;
+    let trust = TrustState::new(store.clone(), roster, None, own)?;
     let roster = trust.roster().iter().map(|(_, attester)| attester.key);
     Ok(roster.chain(trust.voters().keys().map(|(key, _)| *key)).chain(own).collect())
 }

@@ -73,6 +73,7 @@ impl Driver {
             self.input(Input::CancelDownload { nar });
             self.downloads.end(&nar, DownloadState::Failed { reason: DownloadError::NotFound });
         }
+        self.listen_again();
         self.update_reach();
         self.tend_downloads();
         self.choose_peers();
@@ -90,6 +91,8 @@ impl Driver {
             self.table.repeat_announcements();
         }
         self.follow();
+        // A damaged `peers.json` must not keep a removed reader admitted.
+        self.classify_all();
         if let Err(error) = self.read_peers() {
             self.warn(&error);
         }

@@ -19,7 +19,7 @@ use tracing::{debug, trace};
 use super::{Driver, Event, STREAM_TIMEOUT, own_feed::Report};
 use crate::{frame, node_id};
 
-/// Maximum number of concurrent requests from peers. Named peers are exempt.
+/// Maximum number of concurrent requests from one class of peers.
 pub(super) const REQUESTS_MAX: usize = 128;
 
 impl Driver {
@@ -32,14 +32,11 @@ impl Driver {
     ) {
         let Some(link) = self.connected.get(&peer) else { return };
         let peer_slot = link.request_slots.clone().try_acquire_owned().ok();
-        let shared_slot = self.request_slots.clone().try_acquire_owned().ok();
-        // Unknown peers must not lock out named peers.
-        if peer_slot.is_none() || shared_slot.is_none() && !self.dials.peering.is_named(&peer) {
-            return;
-        }
+        let class_slot = self.slots[self.classes.class(&peer)].requests.clone().try_acquire_owned();
+        let Some(slots) = peer_slot.zip(class_slot.ok()) else { return };
         let events = self.sender.clone();
         tokio::spawn(async move {
-            let _slots = (peer_slot, shared_slot);
+            let _slots = slots;
             // Keep only the encoded response in memory, because the peer may be slow to read it.
             let response = respond(&events, peer, &protocol, &mut stream).await?;
             let written = async {

@@ -3,7 +3,7 @@
 use libp2p::{
     Multiaddr, PeerId,
     gossipsub::{self, MessageAcceptance, MessageId},
-    identify, mdns, ping,
+    identify, mdns, ping, relay,
     swarm::{ConnectionError, DialError, SwarmEvent},
 };
 use protocol::{message::Gossip, rebuild_request::UnverifiedRebuildRequest};
@@ -94,6 +94,12 @@ impl Driver {
             }
             BehaviourEvent::Mdns(mdns::Event::Expired(gone)) => {
                 self.neighbours.retain(|peer, address| !gone.contains(&(*peer, address.clone())));
+            }
+            BehaviourEvent::Relay(relay::Event::CircuitReqAccepted { src_peer_id, .. }) => {
+                self.classes.circuit_opened(src_peer_id)
+            }
+            BehaviourEvent::Relay(relay::Event::CircuitClosed { src_peer_id, .. }) => {
+                self.classes.circuit_closed(&src_peer_id)
             }
             BehaviourEvent::Kad(event) => self.on_table_event(event),
             _ => {}

@@ -19,7 +19,7 @@ use tracing::{debug, trace};
 use super::{Driver, Reachable, kept::serves};
 
 /// Maximum number of archives that this node announces.
-const ANNOUNCED_ARCHIVES_MAX: usize = crate::providers::PROVIDED_MAX / 2;
+const ANNOUNCED_ARCHIVES_MAX: usize = 8192;
 
 /// Maximum number of archives that are announced in one call to [`Driver::announce`].
 const ANNOUNCEMENTS_AT_ONCE_MAX: usize = 8;
@@ -80,6 +80,14 @@ impl Driver {
         if !kad.protocol_names().iter().any(|name| info.protocols.contains(name)) {
             kad.remove_peer(&peer);
             return false;
+        }
+        // libp2p keeps every address that a peer has ever announced.
+        let is_bloated = kad.kbucket(peer).is_some_and(|bucket| {
+            let mut entries = bucket.iter().filter(|entry| *entry.node.key.preimage() == peer);
+            entries.any(|entry| entry.node.value.len() > 2 * ADDRESSES_PER_PEER_MAX)
+        });
+        if is_bloated {
+            kad.remove_peer(&peer);
         }
         for address in info.listen_addrs.iter().take(ADDRESSES_PER_PEER_MAX) {
             kad.add_address(&peer, address.clone());
@@ -159,6 +167,13 @@ impl Driver {
         let key = self.table_key(&nar);
         let query = self.swarm.behaviour_mut().kad.get_providers(key);
         self.table.searches.insert(query, Search { nar, dialled: HashSet::new() });
+    }
+
+    /// Ends the searches of a swarm that has been replaced.
+    pub(super) fn abandon_searches(&mut self) {
+        for (_, Search { nar, .. }) in std::mem::take(&mut self.table.searches) {
+            self.input(Input::SearchEnded { nar });
+        }
     }
 
     pub(super) fn on_table_event(&mut self, event: kad::Event) {

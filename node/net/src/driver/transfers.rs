@@ -187,10 +187,13 @@ impl Driver {
         let Some(link) = self.connected.get(&peer) else { return };
         let is_allowed = self.uploads_to(&peer);
         let peer_slot = link.upload_slots.clone().try_acquire_owned().ok();
-        let slots = peer_slot.zip(self.upload_slots.clone().try_acquire_owned().ok());
-        let Some(slots) = slots.filter(|_| is_allowed && self.upload.reserve(Instant::now()))
+        let of_class = &self.slots[self.classes.class(&peer)];
+        let slots = peer_slot.zip(of_class.uploads.clone().try_acquire_owned().ok());
+        let percent = self.classes.budget(&peer).rate_percent;
+        let Some(slots) =
+            slots.filter(|_| is_allowed && self.upload.reserve(Instant::now(), percent))
         else {
-            if let Ok(slot) = self.refusal_slots.clone().try_acquire_owned() {
+            if let Ok(slot) = of_class.refusals.clone().try_acquire_owned() {
                 tokio::spawn(uploads::refuse(stream, is_allowed, slot));
             }
             return;

@@ -47,8 +47,9 @@ impl UploadLimit {
         self.rate != Some(0)
     }
 
-    /// Reserves capacity for a piece. Returns `false` if the piece must not be sent now.
-    pub(super) fn reserve(&mut self, now: Instant) -> bool {
+    /// Reserves capacity for a piece. Returns `false` if the piece must not be sent now. A peer with
+    /// a share of 25 `percent` gets only the top quarter of the capacity, so it yields to all others.
+    pub(super) fn reserve(&mut self, now: Instant, percent: u64) -> bool {
         let Some(rate) = self.rate else { return true };
         let rate = i64::try_from(rate).unwrap_or(i64::MAX);
         let passed = i64::try_from(now.duration_since(self.at).as_micros()).unwrap_or(i64::MAX);
@@ -60,7 +61,8 @@ impl UploadLimit {
             self.left = self.left.saturating_add(new).min(rate);
             self.at = now;
         }
-        let allowed = self.left > 0 && rate > 0;
+        let kept_for_others = rate / 100 * i64::try_from(100 - percent).unwrap_or(0);
+        let allowed = self.left > kept_for_others && rate > 0;
         if allowed {
             self.left -= RESERVED_BYTES;
         }
@@ -143,7 +145,8 @@ mod tests {
         let mut upload = UploadLimit::new(rate, begun);
         let mut given = 0;
         for n in 0..100 * seconds {
-            while given < u64::MAX / 2 && upload.reserve(begun + Duration::from_millis(10 * n)) {
+            while given < u64::MAX / 2 && upload.reserve(begun + Duration::from_millis(10 * n), 100)
+            {
                 upload.sent(bytes);
                 given += bytes;
                 if rate.is_none() {
@@ -168,10 +171,19 @@ mod tests {
     }
 
     #[test]
+    fn small_share_leaves_capacity_to_others() {
+        let begun = Instant::now();
+        let mut upload = UploadLimit::new(Some(8 * PIECE_BYTES), begun);
+        let later = begun + Duration::from_secs(3600);
+        let mut take = |percent| (0..100).filter(|_| upload.reserve(later, percent)).count();
+        assert_eq!([take(30), take(100)], [3, 5]);
+    }
+
+    #[test]
     fn long_pause_saves_no_capacity() {
         let begun = Instant::now();
         let mut upload = UploadLimit::new(Some(2 * PIECE_BYTES), begun);
         let later = begun + Duration::from_secs(3600);
-        assert_eq!((0..100).filter(|_| upload.reserve(later)).count(), 2);
+        assert_eq!((0..100).filter(|_| upload.reserve(later, 100)).count(), 2);
     }
 }

@@ -227,7 +227,8 @@ impl Commands {
                 view.refuse_command(Notice::Native(name.into()));
             }
         }
-        let program = installed.ok_or(Errno::ACCESS)?;
+        let program =
+            installed.filter(|program| !self.profile.refuses(program)).ok_or(Errno::ACCESS)?;
         Ok((self.machine_code(&program)?, Some(program)))
     }
 

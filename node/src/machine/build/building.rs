@@ -304,6 +304,7 @@ impl Call {
             }
         }
         self.machine.check_cluster(store, &realised.executed)?;
+        crate::trails::mark_refuted(store, &realised.executed)?;
         self.check_dissent(store, evaluation, roots);
         if realised.failed.is_empty() && checked == Checked::All {
             self.check_addresses(store, evaluation, roots, Stage::AfterBuild)?;

@@ -162,11 +162,11 @@ impl Call {
             let judgement = self.judgement(store, policy.clone())?;
             let checked_at = Instant::now();
             let resolution = judgement.resolve(&evaluation.derivations, &roots(evaluation))?;
-            self.machine.report_dissent(&resolution);
+            self.machine.report_dissent(&judgement, &resolution)?;
             let mut plan = FetchPlan::from_resolution(store, &resolution, evaluation);
             for action in actions {
                 let judged = self.block_on(judge.judge(&judgement, *action))??;
-                self.machine.report_provenance(store, &judged)?;
+                self.machine.report_provenance(store, &judgement, &judged)?;
                 plan.add_action(store, &judgement, action, judged)?;
             }
 

@@ -26,6 +26,14 @@ pub enum ExtraError {
     LinkUnanswered,
     #[error("no node in the link can be reached; the addresses are {}", escape_line(&.0.join(", ")))]
     LinkUnreachable(Vec<String>),
+    #[error(
+        "the group's admins have changed who decides, and the rule that you agreed to can no longer be met"
+    )]
+    RuleNotAgreed,
+    #[error(
+        "this store's builds are signed by the member `{0}`, and one execution must not vote twice"
+    )]
+    SecondSigner(protocol::name::Name),
     #[error("the group would have neither a mirror nor a node")]
     NoSource,
     #[error("this machine's node accepts no connections, because `network.listen` is empty")]

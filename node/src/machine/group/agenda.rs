@@ -121,6 +121,7 @@ impl Call {
     pub(crate) fn onlooker(&self, group: &Document) -> Self {
         self.unattended().without_builds().with(|request| {
             request.policy = Some(group.terms().policy.clone());
+            request.is_for_others = true;
             request.deadline = None;
         })
     }

@@ -1,13 +1,18 @@
-//! Creates the key of a member that has no disk of its own.
+//! The keys of members that have no disk of their own.
 
-use std::{fs, io::Write as _, path::Path};
+use std::{collections::BTreeSet, fs, io::Write as _, path::Path};
 
 use attest::key::KeyFile;
+use local::records::Records;
 use mirror::diskless;
 use platform::paths::Real as _;
 use protocol::key::AttesterKey;
+use store::Store;
+use trust::group::Document;
 
-use crate::machine::{Machine, MemberError, Result};
+use crate::machine::{Machine, MemberError, Result, error::extra::ExtraError};
+
+const RECORD: &str = "keys";
 
 impl Machine {
     /// Creates the key of a builder without a disk, and makes `place` its home.
@@ -27,5 +32,47 @@ impl Machine {
         file.write_all(key.to_text().as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
         diskless::create(&to, key.attester()).inspect_err(|_| _ = fs::remove_file(key_file))?;
         Ok(key.attester())
+    }
+
+    fn signers_file(&self) -> Records {
+        Records(self.home().join("signers.json"))
+    }
+
+    /// Returns the keys from files that have signed this store's builds.
+    pub(crate) fn own_signers(&self) -> Result<BTreeSet<AttesterKey>> {
+        Ok(self.signers_file().read()?.remove(RECORD).unwrap_or_default())
+    }
+
+    /// Records that a key from a file is about to sign this store's builds. Other machines cannot tell
+    /// that two members have signed one execution, so this fails if another member signs them.
+    pub(super) fn sign_as(
+        &self,
+        store: &Store,
+        group: Option<&Document>,
+        key: AttesterKey,
+    ) -> Result<()> {
+        let own = self.keys().attesters()?;
+        if own.contains(&key) || group.is_some_and(|group| group.terms().admins.contains(&key)) {
+            return Err(MemberError::KeyInUse(key).into());
+        }
+        if !store.realisations()?.flatten().any(|built| store.is_shared_action(&built.action)) {
+            return Ok(());
+        }
+
+        let signers = self.own_signers()?;
+        let others =
+            Vec::from_iter(own.iter().chain(&signers).copied().filter(|other| *other != key));
+        if let Some(group) = group.filter(|group| group.member(&[key]).is_some())
+            && let Some(other) = group.member(&others)
+        {
+            return Err(ExtraError::SecondSigner(other.clone()).into());
+        }
+
+        if !signers.contains(&key) {
+            self.signers_file().change::<BTreeSet<_>, _>(|all| {
+                all.entry(RECORD.into()).or_default().insert(key)
+            })?;
+        }
+        Ok(())
     }
 }

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::key::Doubt;
+use attest::{agreement::Agreement, key::Doubt};
 use mirror::{Address, Fault, LightFeeds, Mirrors, Wanted};
 use net::{control::NodeClient, driver::NodeStatus};
 use store::Store;
@@ -14,7 +14,7 @@ use trust::group::Chain;
 
 use crate::{
     machine::{
-        Call, Event, Reach, Result,
+        Call, Event, Reach, Result, Standing,
         error::extra::ExtraError,
         group::{logins, nodes::NodesAsked, rival_versions, updates},
         notice::Notice,
@@ -169,7 +169,7 @@ impl Call {
         };
         let light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
         *lock(&self.request.contact) = Some(Contact { at: Instant::now(), light, ..contact });
-        if let Some(standing) = self.standing(store)? {
+        if let Some(standing) = self.record_news(store)? {
             self.machine.notify(Event::Standing(&standing));
             // This comes last, because the sets are downloaded from the sources of this round.
             if let Some(replaced) = &replaced {
@@ -177,6 +177,19 @@ impl Call {
             }
         }
         Ok(())
+    }
+
+    /// Records what follows from the members' new statements. Returns the resulting standing.
+    fn record_news(&self, store: &Arc<Store>) -> Result<Option<Standing>> {
+        let Some((standing, group)) = self.standing(store)?.zip(self.machine.group_file().read()?)
+        else {
+            return Ok(None);
+        };
+        self.machine.record_admission(&standing)?;
+        if self.advance_agreement(&standing.trust, &group.chain)? {
+            return self.standing(store);
+        }
+        Ok(Some(standing))
     }
 
     /// Stores the mirrors' votes. Returns the chain with their later versions, if there are any.
@@ -187,6 +200,7 @@ impl Call {
         chain: Option<Chain>,
     ) -> Result<Option<Chain>> {
         let supplier = self.mirrored(store, mirrors.clone())?;
+        let former = chain.as_ref().map(|chain| self.former_feeds(&supplier, chain)).transpose()?;
         let versions = on_thread(move || chain.map_or(Ok(None), |chain| advance(&mirrors, chain)));
         let (versions, votes) =
             self.block_on(futures::future::join(versions, supplier.statements()))?;
@@ -194,7 +208,24 @@ impl Call {
             rival_versions::remember(&self.machine, both)?;
         }
         votes?;
+        if let Some(former) = former.filter(|former| !former.wanted.keys.is_empty()) {
+            self.block_on(former.statements())??;
+        }
         versions
+    }
+
+    /// Returns the supplier of former members' feeds. They are read whole, because a claim that an
+    /// excerpt withholds would count as a dissent.
+    fn former_feeds(&self, current: &Mirrored, chain: &Chain) -> Result<Mirrored> {
+        let agreement = Agreement::read(self.machine.home(), chain)?;
+        let keys = if current.wanted.is_light {
+            agreement.awaited_members(chain)
+        } else {
+            agreement.relayed_members(chain)
+        };
+        let wanted =
+            Wanted { keys: Vec::from_iter(keys), is_light: false, ..current.wanted.clone() };
+        Ok(Mirrored { wanted, ..current.clone() })
     }
 
     /// Lets a member sign again after a reboot, if its feed reaches others only through mirrors, and

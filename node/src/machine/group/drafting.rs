@@ -114,8 +114,9 @@ impl Call {
         if terms.admins.len() != admins {
             terms.threshold = terms.admins.len() / 2 + 1;
         }
-        // A founder who began alone must not end up with a rule of one vote.
-        if names_everybody && current.as_ref().is_none_or(|current| current.members().len() == 1) {
+        // An earlier release stored a number. Its founder must not end up with a rule of one vote.
+        let was_alone = current.as_ref().is_some_and(|current| current.members().len() == 1);
+        if names_everybody && was_alone && terms.policy["rule"]["atLeast"].is_number() {
             terms.policy["rule"]["atLeast"] = json!(members.len() / 2 + 1);
         }
         if names_everybody {
@@ -157,26 +158,33 @@ impl Call {
     /// Returns the version that a draft would replace, if the store has it. Fails unless this machine
     /// is an admin of either one, or if another draft has already replaced that version.
     pub fn predecessor(&self, draft: &Document) -> Result<Option<Document>> {
-        let own = self.machine.key()?.attester();
         let current = self
             .latest_group()?
             .filter(|latest| latest.first() == draft.first() && latest.id() != draft.id());
         if let Some(current) = current.as_ref().filter(|current| !draft.follows(current)) {
             return Err(GroupError::NotNext(current.terms().number).into());
         }
-        let is_admin =
-            current.iter().chain([draft]).any(|version| version.terms().admins.contains(&own));
-        match is_admin {
-            true => Ok(current),
-            false => Err(MemberError::NotAdmin(own).into()),
+        if self
+            .machine
+            .keys_among_admins(&Vec::from_iter(current.iter().chain([draft])))?
+            .is_empty()
+        {
+            return Err(MemberError::NotAdmin(self.machine.key()?.attester()).into());
         }
+        Ok(current)
     }
 
     pub fn sign_group(&self, draft: &mut Document) -> Result<()> {
-        self.predecessor(draft)?;
-        let key = self.machine.unlocked_key()?;
+        let previous = self.predecessor(draft)?;
+        let versions = Vec::from_iter(previous.iter().chain([&*draft]));
+        let keys = self.machine.keys_among_admins(&versions)?.into_iter();
+        let keys = keys.map(|key| self.machine.unlock_admin(key)).collect::<Result<Vec<_>>>()?;
+
         rival_versions::remember_signature(&self.machine, draft)?;
-        Ok(draft.add_signature(key.attester(), key.sign_message(&draft.message())?)?)
+        for key in keys {
+            draft.add_signature(key.attester(), key.sign_message(&draft.message())?)?;
+        }
+        Ok(())
     }
 }
 
@@ -250,10 +258,10 @@ impl Machine {
             previous: None,
             first: None,
             expires: 0,
-            admins: vec![self.key()?.attester()],
+            admins: vec![self.founder()?],
             threshold: 1,
             roster: Value::Null,
-            policy: json!({ "rule": { "of": [] }, "dissent": "hold", "fresh": "3 days" }),
+            policy: json!({ "rule": { "atLeast": "majority", "of": [] }, "dissent": "hold", "fresh": "3 days" }),
             mirrors: Vec::new(),
             peers: Vec::new(),
             packages: Vec::new(),

@@ -2,7 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use attest::{audience::Audience, group::Membership, judgement::TrustStateError, ties::Ties};
+use attest::{
+    agreement::Agreement,
+    audience::{AdmissionFile, Audience},
+    group::Membership,
+    judgement::TrustStateError,
+    ties::Ties,
+};
 use local::tree::Tree;
 use mirror::{Address, Link, invitation::Invitation};
 use net::control::NodeClient;
@@ -24,6 +30,8 @@ use crate::{
 pub struct JoinPlan {
     before: Option<Membership>,
     after: Membership,
+    /// The version to whose rule the user agrees by joining.
+    chosen: Option<Document>,
     /// The tickets in the link.
     nodes: Vec<String>,
     /// The policy that will apply.
@@ -40,6 +48,20 @@ impl JoinPlan {
     /// Returns `false` if the user has already agreed to this group.
     pub fn is_new(&self) -> bool {
         self.before.is_none()
+    }
+}
+
+#[doc(hidden)]
+impl JoinPlan {
+    /// Returns the version of the link or the file, which may be earlier than [`JoinPlan::document`].
+    pub fn chosen(&self) -> &Document {
+        self.chosen.as_ref().unwrap_or(self.document())
+    }
+
+    /// Makes a store that has already joined adopt the versions, and keep its agreed rule.
+    #[must_use]
+    pub fn without_agreeing(self) -> Self {
+        Self { chosen: None, ..self }
     }
 }
 
@@ -108,6 +130,7 @@ impl Call {
         let policy = Policy::compile(own.as_ref().unwrap_or(&terms.policy), &roster, now);
         Ok(JoinPlan {
             before,
+            chosen: Some(chosen),
             nodes: link.iter().flat_map(|link| &link.nodes).map(ToString::to_string).collect(),
             policy: policy.map_err(|error| match own {
                 Some(_) => Error::BreaksPolicy(error.into()),
@@ -122,7 +145,7 @@ impl Call {
     }
 
     /// Joins the group, and downloads the votes of its members.
-    pub fn join(&self, JoinPlan { before, mut after, nodes, .. }: JoinPlan) -> Result<()> {
+    pub fn join(&self, JoinPlan { before, mut after, chosen, nodes, .. }: JoinPlan) -> Result<()> {
         after.forget_removed_address();
         let store = self.machine.store()?;
         let first = after.chain.current().first();
@@ -137,8 +160,15 @@ impl Call {
                     number: terms.number,
                 }))
             }
-            _ => self.machine.mark_privacy(&after, None).map(|()| after),
+            stored => {
+                match stored {
+                    Some(stored) => Agreement::keep(store.home(), &stored.chain)?,
+                    None => Agreement::begin(store.home(), &after.chain)?,
+                }
+                self.machine.mark_privacy(&after, None).map(|()| after)
+            }
         })?;
+        chosen.iter().try_for_each(|version| self.machine.agree(version))?;
         if !nodes.is_empty() {
             Ties::change(self.machine.home(), |ties| ties.nodes.clone_from(&nodes))?;
         }
@@ -156,7 +186,11 @@ impl Call {
         self.withhold_private()?;
         local::cache::remove(&Ties::path(self.machine.home()))?;
         local::cache::remove(&rival_versions::proofs(&self.machine).0)?;
-        match std::fs::remove_file(self.machine.group_file().path()) {
+        local::cache::remove(&AdmissionFile::new(self.machine.home()).0.0)?;
+        let removed = std::fs::remove_file(self.machine.group_file().path());
+        // This comes last, because a group without an agreement has the rule of its last version.
+        local::cache::remove(&Agreement::path(self.machine.home()))?;
+        match removed {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 Err(MemberError::NoGroup.into())
             }

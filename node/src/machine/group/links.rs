@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use mirror::{Address, Link, invitation::Invitation};
-use net::{control::NodeClient, driver::Reachable, handle::Handle, tickets};
+use net::{control::NodeClient, handle::Handle, tickets};
 use protocol::ticket::Ticket;
 use tokio::time::{sleep, timeout};
 use trust::group::Document;
@@ -31,19 +31,24 @@ struct Opened {
 
 #[doc(hidden)]
 impl Call {
-    /// Returns the link to a version, with the mirrors and the nodes that this store knows now.
+    /// Returns the link to a version, with the addresses of its nodes that this store knows now. A
+    /// link must not carry newcomers past a change of the rule that is not agreed, so it names the
+    /// agreed version until then.
     pub fn link(&self, document: &Document, first: Option<Address>) -> Result<Invitation> {
         let home = self.machine.home();
         let running = NodeClient::connect(home).ok();
         let status =
             running.map(|node| self.block_on(node.status())).transpose()?.and_then(Result::ok);
-        let is_reached =
-            status.as_ref().is_some_and(|status| matches!(status.reachable, Reachable::Yes { .. }));
-        let is_listed = self.machine.is_listed()?;
         let own = status.as_ref().and_then(tickets::from_status);
-        let own = own.filter(|own| is_reached || is_listed || tickets::has_public_address(own));
         let first = if first.is_some() { first } else { serving_mirror(self, document)? };
-        Ok(Invitation::new(document, first, tickets::in_group(home, document, own)))
+        let mut link = Invitation::new(document, first, tickets::listed(home, document, own));
+
+        if let Some(change) = self.machine.open_change()?
+            && change.current.id() == document.id()
+        {
+            link.version = change.agreed.acknowledgement();
+        }
+        Ok(link)
     }
 }
 

@@ -116,6 +116,7 @@ impl Call {
     ) -> Self {
         self.with(|request| {
             request.policy = Some(json!({ "rule": member, "dissent": "ignore" }));
+            request.is_for_others = true;
             request.reading = BuildOptions { share: true, jobs, ..BuildOptions::default() };
             request.deadline = deadline;
         })

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use attest::group::Membership;
+use attest::{agreement::Agreement, group::Membership};
 use protocol::name::Name;
 use store::Store;
 use trust::group::{Chain, Document};
 
-use crate::machine::{Call, Error, Event, Machine, MemberError, Result, Standing};
+use crate::machine::{
+    Call, Error, Event, Machine, MemberError, Result, Standing, error::extra::ExtraError,
+};
 
 impl Call {
     /// Returns the state of the group, without using the network.
@@ -22,10 +24,13 @@ impl Call {
     pub(crate) fn check_quorum(&self, store: &Arc<Store>) -> Result<()> {
         let Some(Standing { document, trust, .. }) = self.standing(store)? else { return Ok(()) };
         document.check_expiry(attest::now())?;
-        match trust.policy().has_quorum(trust.voters()) {
-            true => Ok(()),
-            false => Err(MemberError::NoQuorum(document.terms().name.clone()).into()),
+        if !trust.policy().has_quorum(trust.voters()) {
+            return Err(MemberError::NoQuorum(document.terms().name.clone()).into());
         }
+        if !trust.policy().has_agreed_quorum(trust.voters()) {
+            return Err(ExtraError::RuleNotAgreed.into());
+        }
+        Ok(())
     }
 }
 
@@ -46,6 +51,7 @@ impl Machine {
         self.group_file().change(|stored| {
             let mut stored: Membership = stored.ok_or(MemberError::NoGroup)?;
             let old = stored.chain.current().clone();
+            Agreement::keep(self.home(), &stored.chain)?;
             for version in chain.versions() {
                 stored.chain.adopt(version.clone(), attest::now())?;
             }

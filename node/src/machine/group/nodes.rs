@@ -6,7 +6,7 @@ use net::{
     control::{ControlError, NodeClient},
     tickets,
 };
-use protocol::{secret::Secret, ticket::Ticket};
+use protocol::secret::Secret;
 use trust::group::{Chain, Document, GroupError};
 
 use crate::{
@@ -128,18 +128,18 @@ async fn wait_for_votes(
 
 impl Machine {
     pub(crate) fn group_has_nodes(&self) -> Result<bool> {
-        Ok(self
-            .group()?
-            .is_some_and(|group| !tickets::in_group(self.home(), &group, None).is_empty()))
+        Ok(self.group()?.is_some_and(|group| tickets::knows_nodes(self.home(), &group)))
     }
 
     /// Returns `true` if the group's document names this store's node.
     pub(super) fn is_listed(&self) -> Result<bool> {
-        let Some(group) = self.group()?.filter(|_| self.keys().has_node()) else {
+        self.group()?.map_or(Ok(false), |group| self.is_listed_in(&group))
+    }
+
+    pub(super) fn is_listed_in(&self, group: &Document) -> Result<bool> {
+        if !self.keys().has_node() {
             return Ok(false);
-        };
-        let own = self.keys().node()?.verifying_key();
-        let mut listed = group.terms().peers.iter().flat_map(|ticket| ticket.parse::<Ticket>());
-        Ok(listed.any(|ticket| ticket.node == *own.as_bytes()))
+        }
+        Ok(group.lists(self.keys().node()?.verifying_key().as_bytes()))
     }
 }

@@ -1,11 +1,12 @@
-//! Finds out whether the store's group is private.
+//! Finds out whether the store's group is private, and which peers its node admits.
 
 use std::sync::Arc;
 
-use attest::{group::Membership, ties::Ties};
+use attest::{audience::AdmissionFile, group::Membership, news::Obstacle, ties::Ties};
 use mirror::{Fault, Problem};
+use trust::group::admission::Admission;
 
-use crate::machine::{Machine, Result, group::logins, notice::Notice};
+use crate::machine::{Machine, Result, Standing, group::logins, notice::Notice};
 
 impl Machine {
     /// Records whether the group is private (SPEC §24.4). `faults` are those of its mirrors, if they
@@ -35,5 +36,23 @@ impl Machine {
             Ties::change(self.home(), |ties| ties.private = is_private.then(|| document.first()))?;
         }
         Ok(())
+    }
+
+    /// Tells the node which peers are members, and whether the group's secret may have changed.
+    pub(super) fn record_admission(
+        &self,
+        Standing { document, trust, .. }: &Standing,
+    ) -> Result<()> {
+        // Only a store with a node key can serve.
+        if !self.keys().has_node() {
+            return Ok(());
+        }
+        let announced = trust.obstacles.values().filter_map(|obstacle| match obstacle {
+            Obstacle::Version(number) => Some(*number),
+            Obstacle::Future => None,
+        });
+        let member_nodes = trust.member_nodes(document, self.cache())?;
+        Ok(AdmissionFile::new(self.home())
+            .write(Admission { member_nodes, announced: announced.max() })?)
     }
 }

@@ -7,12 +7,15 @@ use std::{
 };
 
 use attest::{
-    audience::Audience, judgement::TrustState, key::KeyFile, summary::Summary, ties::Ties,
+    agreement::Agreement, audience::Audience, judgement::TrustState, key::KeyFile, ties::Ties,
 };
 use mirror::{Destination, PushError, diskless, hosting, push};
 use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name};
 use store::Store;
-use trust::{group::Document, roster::SELF};
+use trust::{
+    group::{Chain, Document},
+    roster::SELF,
+};
 
 use crate::machine::{
     Call, Machine, MemberError, Reach, Result, error::extra::ExtraError,
@@ -78,8 +81,13 @@ pub fn revision(machine: &Machine, store: &Store) -> Result<String> {
         feeds.push((store.head(&key)?.last(), proofs));
     }
     let version = machine.group()?.map(|group| group.id());
+    let owed = machine.owed_statements(store)?.len();
     // The hour keeps the members' votes fresh.
-    Ok(format!("{version:?} {feeds:?} {} {}", machine.offered().count(), attest::now() / 3600))
+    Ok(format!(
+        "{version:?} {owed} {feeds:?} {} {}",
+        machine.offered().count(),
+        attest::now() / 3600
+    ))
 }
 
 pub fn write_page(call: &Call, place: &Path, page: String) -> Result<()> {
@@ -116,14 +124,13 @@ impl Call {
         let group = self.latest_group()?;
         let own = self.machine.keys().attesters()?;
         let builder = builder.map(|key| self.machine.unlock(key)).transpose()?;
-        let members = group.iter().flat_map(|group| group.members().iter());
-        let mut keys = BTreeSet::from_iter(members.map(|(_, member)| member.key));
+        let membership = self.machine.group_file().read()?;
+        let chain = membership.as_ref().map(|group| &group.chain);
+        let mut keys =
+            chain.map_or(Ok(BTreeSet::new()), |chain| self.relayed_keys(&store, chain))?;
         let mut signer = builder.clone();
         if let Some(key) = builder.as_ref().map(KeyFile::attester) {
-            let is_admin = group.as_ref().is_some_and(|group| group.terms().admins.contains(&key));
-            if is_admin || own.contains(&key) {
-                return Err(MemberError::KeyInUse(key).into());
-            }
+            self.machine.sign_as(&store, group.as_ref(), key)?;
             keys.remove(&key);
         } else {
             keys.extend(self.sign_own(&store, &to, &mut signer)?);
@@ -137,9 +144,8 @@ impl Call {
         let releases = if builder.is_none() { self.own_releases(&trust)? } else { Vec::new() };
         let nars = self.archives(&store, archives, group.as_ref())?;
         let bytes_max = if builder.is_some() { COPIED_BYTES_MAX } else { usize::MAX };
-        let membership = self.machine.group_file().read()?;
         // The destination may be a mirror from the time when the group was public.
-        if let Some(current) = membership.as_ref().map(|group| group.chain.current())
+        if let Some(current) = chain.map(Chain::current)
             && !is_public()
             && (current.terms().mirrors.is_empty()
                 || public_version.is_some_and(|old| old != *current))
@@ -150,6 +156,7 @@ impl Call {
             Some(_) => trust.voters().name_of(&key.attester()).cloned(),
             None => group.as_ref()?.member(&own).cloned(),
         });
+        let news = chain.map_or(Ok(Vec::new()), |chain| self.machine.builder_statements(chain))?;
         let handles = (to.clone(), store.clone());
         let write = move || -> Result<Pushed, PushError> {
             let (to, store) = handles;
@@ -157,7 +164,7 @@ impl Call {
                 mirror::push::archives_or_parts(&to, &store, &Vec::from_iter(nars), splits)?;
             hosting::protect_from_git(&to)?;
             membership.iter().try_for_each(|membership| push::documents(&to, &membership.chain))?;
-            let signed = builder.map(|key| diskless::sign(&to, &store, &key, group.as_ref()));
+            let signed = builder.map(|key| diskless::sign_with(&to, &store, &key, &news));
             let (signed, ends) = signed.transpose()?.unwrap_or_default();
             push::feeds(&to, &store, keys, ends, bytes_max)?;
             Ok(Pushed { archives, signed, group, releases })
@@ -167,6 +174,18 @@ impl Call {
             EnvelopePush { call: self, store: &store, to: &to, group, member, key }.run()?;
         }
         Ok(pushed)
+    }
+
+    /// Returns the keys of the members, and of the former ones whose feeds users may need.
+    fn relayed_keys(&self, store: &Store, chain: &Chain) -> Result<BTreeSet<AttesterKey>> {
+        let members = chain.current().members().iter();
+        let mut keys = BTreeSet::from_iter(members.map(|(_, member)| member.key));
+        for key in Agreement::read(self.machine.home(), chain)?.relayed_members(chain) {
+            if !store.head(&key)?.is_empty() {
+                keys.insert(key);
+            }
+        }
+        Ok(keys)
     }
 
     /// Returns the released packages of this machine, each with the key that has signed it.
@@ -239,7 +258,8 @@ impl Call {
         let own = self.machine.keys().attesters()?;
         let Some(key) = self.machine.keys().attester()? else { return Ok(own) };
         let is_member = self.machine.group()?.is_some_and(|group| group.member(&own).is_some());
-        if !is_member && own.len() == 1 && store.head(&key)?.is_empty() {
+        let owes_nothing = !is_member && self.machine.owed_statements(store)?.is_empty();
+        if owes_nothing && own.len() == 1 && store.head(&key)?.is_empty() {
             return Ok(Vec::new());
         }
         // The owner of a void key must still be able to publish its revocation.
@@ -247,8 +267,8 @@ impl Call {
             push::check_own(to, store, key)?;
             let attester =
                 self.attester(unlocked.insert(self.machine.unlocked_key()?).clone(), Reach::Peers);
-            if let Some(group) = self.machine.unacknowledged(store)? {
-                attester.append(store, group.acknowledge())?;
+            for body in self.machine.owed_statements(store)? {
+                attester.append(store, body)?;
             }
             let signing = store.lock_signing().map_err(store::LookupError::from)?;
             let feed = store.statements(&key, 0).collect::<Result<Vec<_>, _>>()?;
@@ -263,20 +283,6 @@ impl Call {
 }
 
 impl Machine {
-    /// Returns the group's version if this machine is a member, and has not acknowledged it yet.
-    /// After a clock was ahead, another acknowledgement makes the feed fresh again.
-    pub fn unacknowledged(&self, store: &Store) -> Result<Option<Document>> {
-        let Some((group, key)) = self.group()?.zip(self.keys().attester()?) else {
-            return Ok(None);
-        };
-        let last = Summary::read(store, self.cache(), &key, Some(&group))?.acknowledged;
-        let is_member = group.member(&self.keys().attesters()?).is_some();
-        let is_ahead =
-            attest::news::is_ahead(&attest::key_status(store, &key)?, &store.head(&key)?);
-        let is_due = is_ahead || last.is_none_or(|last| last.number < group.terms().number);
-        Ok((is_member && is_due).then_some(group))
-    }
-
     pub(super) fn destination(&self, store: &Store, place: &Path) -> Result<Destination> {
         Ok(Destination::open(place, store, &self.config()?.fetch)?)
     }

@@ -6,7 +6,11 @@
 //! | a builder's provenance | that builder | this machine's key, or a mirror |
 //! | provenance and summary of the verdict | this machine | the votes |
 
-use std::{collections::BTreeSet, path::Path, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    sync::Arc,
+};
 
 use attest::{
     envelope::Envelope,
@@ -33,6 +37,7 @@ use crate::machine::{
     Call, Error, PackageError, Project, Result,
     error::extra::ExtraError,
     votes::{
+        dissent::Voted,
         lineage::Lineage,
         packages::{JudgedPackage, Step},
     },
@@ -218,11 +223,17 @@ impl<'e> Export<'e> {
         let own = self.call.machine.key()?.attester();
         let with_key = |vote: &Vote| (vote.voter.clone(), vote.key.unwrap_or(own));
         let dissent = steps.iter().flat_map(|step| sides(step, false)).flat_map(|side| &side.votes);
+        let builders = BTreeMap::from_iter(side.votes.iter().filter(ran_all).map(with_key));
+
+        let trust = self.call.judgement(self.store, None)?;
+        let voted = steps.iter().map(|step| Voted { action: &step.action, name: &step.name });
+        self.call.machine.report_cheats(&trust, voted)?;
         Ok(Accepted {
             action: last.action,
             files: self.files(&side.outputs)?,
             outputs: side.outputs.clone(),
-            builders: side.votes.iter().filter(ran_all).map(with_key).collect(),
+            operators: trust.policy().count_operators(builders.keys()),
+            builders,
             dissenters: dissent.map(|vote| vote.voter.clone()).collect(),
             rule: last.verdict.reasoning.rule.rule.clone(),
         })

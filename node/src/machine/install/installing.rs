@@ -16,6 +16,7 @@ use crate::machine::{
     },
     notice::Notice,
 };
+use crate::trails::Trail;
 
 impl Call {
     /// Switches to a new generation with the programs of a plan, and grants all their permissions.
@@ -71,6 +72,14 @@ impl Call {
         found.check_output(package.nar).map(|()| package)
     }
 
+    /// Returns the steps on which [`Call::obtain`] has relied.
+    fn trail(&self, candidate: &Candidate, store: &Arc<Store>) -> Result<Trail> {
+        let file = candidate.release.as_ref().and_then(|found| found.file.as_ref());
+        let trust = self.judgement_with(store, None, file.map_or(&[], |file| &file.evidence))?;
+        let resolution = self.machine.resolve(&trust, &candidate.evaluation)?;
+        Ok(Trail::from_resolution(&resolution).detached(file.is_some()))
+    }
+
     /// Builds and compiles programs. Garbage collection keeps their archives while the returned
     /// store is open.
     pub(super) fn build_programs(
@@ -92,8 +101,10 @@ impl Call {
             for gap in bill.contents().gaps {
                 self.machine.tell(Notice::SecurityGap { program: &name, gap: &gap });
             }
-            let package =
-                candidate.trusting.as_ref().unwrap_or(self).obtain(&candidate, &store, options)?;
+            let call = candidate.trusting.as_ref().unwrap_or(self);
+            let package = call.obtain(&candidate, &store, options)?;
+            // A local build stands without a valid policy. The next check then recovers the trail.
+            let trail = call.unattended().trail(&candidate, &store).ok();
             let Candidate { from, release, .. } = candidate;
             let compiled = self.compile(&package, &store, from.program.as_deref(), limits)?;
             let program = Installed {
@@ -110,6 +121,7 @@ impl Call {
                 memory: limits.memory,
             };
             saved_bills::save(&self.machine, &program, &bill)?;
+            trail.iter().try_for_each(|trail| trail.save(store.home(), &program))?;
             programs.insert(name, program);
         }
         Ok((store, programs))

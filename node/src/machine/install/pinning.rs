@@ -7,8 +7,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use eval::{BUILD_FILE, Mode};
+use eval::BUILD_FILE;
 use platform::paths::Real as _;
+use protocol::name::Name;
 use run::profile::{CURRENT, Installed, Programs};
 
 use crate::{
@@ -21,7 +22,10 @@ use crate::{
             tool_sets::ToolSets,
         },
         notice::Notice,
-        project::evaluation::roots,
+        votes::{
+            listings::{Listing, Place},
+            programs,
+        },
     },
     set_updates::{ChangeKind, PackageChange, Versions, compare_versions},
     tools::{FILE, Fault, Source, Stored, Tool, Tools, files, nearest, worktrees},
@@ -220,7 +224,7 @@ pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Applied>
             return Err(ExtraError::OtherTool { name: name.clone(), pinned, found }.into());
         }
     }
-    check_dissent(call, kept.values());
+    warn_of_faults(call, &kept);
     programs.extend(kept);
     let profile = call.machine.profile()?;
     let is_stored =
@@ -305,20 +309,13 @@ pub fn pinned(machine: &Machine, project: &Project, name: &str) -> Result<Option
         .or_else(|| programs.into_values().find(|program| program.from.attribute == name)))
 }
 
-/// Reports the dissent that the store knows of. The programs work even if they cannot be evaluated.
-pub fn check_dissent<'p>(call: &Call, programs: impl IntoIterator<Item = &'p Installed>) {
-    if call.attesters().is_ok_and(|roster| roster.is_empty()) {
-        return;
-    }
-    let Ok(store) = call.machine.store() else { return };
-    let reader = call.unattended().within_store();
-    for Installed { from, .. } in programs {
-        if let Ok((_, evaluation)) =
-            reader.evaluate(&from.into(), Some(&from.attribute), Mode::Build)
-        {
-            call.check_dissent(&store, &evaluation, &roots(&evaluation));
-        }
-    }
+/// Warns of the pinned programs whose bytes are not accepted, as far as the store knows.
+pub fn warn_of_faults(call: &Call, pinned: &Programs) {
+    let listing = |(name, program): (&Name, &Installed)| Listing {
+        name: name.to_string(),
+        place: Place::Pinned(program.clone()),
+    };
+    programs::warn(call, pinned.iter().map(listing));
 }
 
 /// Returns `true` if the user has approved the project, and its sets may be downloaded and evaluated

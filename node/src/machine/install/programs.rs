@@ -61,13 +61,14 @@ impl Call {
     pub fn accepted_package(&self, store: &Arc<Store>, id: &str) -> Result<Package> {
         let action = self.find_action(store, &Project::default(), id)?;
         let (node, _local) = self.node(store, Reach::Peers)?;
-        let judged = self.judge_provenance(store, node, &self.judgement(store, None)?, action)?;
+        let trust = self.judgement(store, None)?;
+        let judged = self.judge_provenance(store, node, &trust, action)?;
         for (action, verdict) in
             judged.verdicts.iter().filter(|(_, verdict)| verdict.reasoning.alarm)
         {
             self.machine.notify(Event::Alarm { action, verdict });
         }
-        self.machine.report_provenance(store, &judged)?;
+        self.machine.report_provenance(store, &trust, &judged)?;
         let Some(outputs) = &judged.outputs else {
             let is_disputed =
                 judged.open_verdicts().values().any(|verdict| verdict.outcome == Outcome::Disputed);

@@ -26,11 +26,8 @@ pub(crate) fn from_evaluation(evaluation: &Evaluation, release: Option<&Found>) 
     Bill::new(&evaluation.derivations, &root)
 }
 
-/// Another package with the same output must not replace the bill.
 fn path(machine: &Machine, program: &Installed) -> PathBuf {
-    let file = program.from.file.as_ref().map(|file| file.to_string_lossy());
-    let identity = json!([program.nar, file, program.from.attribute]);
-    let key = blake3::hash(identity.to_string().as_bytes());
+    let key = program.fingerprint();
     store::roots::directory(machine.home()).join("bills").join(format!("{key}.json"))
 }
 

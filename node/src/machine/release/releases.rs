@@ -150,7 +150,7 @@ impl Call {
         {
             found.check_output(choose_output(outputs, root.output.as_ref())?)?;
         }
-        self.machine.report_dissent(&resolution);
+        self.machine.report_dissent(&trust, &resolution)?;
         let reproducers = release::reproducers(&trust, evaluation, root, &found.package()?.output)?;
         Ok(Judged { resolution, reproducers })
     }

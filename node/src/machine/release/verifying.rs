@@ -24,6 +24,7 @@ use platform::paths::Real as _;
 use protocol::{name::Name, output::Output};
 use sha2::{Digest as _, Sha256};
 use store::Store;
+use trust::policy::Policy;
 
 pub use self::{
     basis::{Basis, Uncompiled},
@@ -79,6 +80,8 @@ pub struct Built {
     pub counterpart: Counterpart,
     pub judged: Judged,
     pub basis: Basis,
+    /// `true` if the request has a policy, and the votes do not satisfy it.
+    pub is_refused: bool,
 }
 
 pub fn sha256(content: &[u8]) -> String {
@@ -189,13 +192,20 @@ fn build(
     let root = evaluation.roots.iter().find(|root| label(root) == output.attribute);
     let root = root.expect("each output belongs to a root");
     let archive = Output { nar: output.nar, size: output.size };
-    let judged = Judged {
+    let mut judged = Judged {
         resolution: call.machine.resolve(&trust, evaluation)?,
         reproducers: release::reproducers(&trust, evaluation, root, &archive)?,
     };
     let graph = Graph::new(store, evaluation, &judged.resolution, root.derivation);
     let basis = Basis::find(call, request, &graph, Some((path, expected)))?;
-    Ok(Built { counterpart, judged, basis })
+
+    // The build above has found the bytes. A rule that the user has typed must accept them too.
+    let mut is_refused = false;
+    if call.request.policy.is_some() {
+        judged.resolution = call.machine.resolve(&trust.map_policy(Policy::binding), evaluation)?;
+        is_refused = !judged.resolution.is_complete();
+    }
+    Ok(Built { counterpart, judged, basis, is_refused })
 }
 
 /// Returns the directory of the project, and its description.

@@ -1,14 +1,16 @@
-//! Reports the voters that have got other outputs than those that a command uses (SPEC §16).
+//! Reports the voters that have got other outputs than those that a command uses (SPEC §16), and the
+//! proved cheats on whose votes it relies.
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use attest::judgement::TrustState;
 use eval::Evaluation;
 use protocol::{
-    id::{ActionId, DerivationId, NarHash},
+    id::{ActionId, DerivationId},
     name::Name,
     output::Outputs,
 };
-use run::profile::Switch;
+use run::profile::{Installed, Switch};
 use store::Store;
 use trust::{
     resolve::{NodeState, OutputSource, Resolution},
@@ -19,7 +21,10 @@ use crate::{
     machine::{
         Call, Machine, Result,
         notice::Notice,
-        votes::producers::{self, Wanted},
+        votes::{
+            listings::{self, Listing},
+            programs,
+        },
     },
     provenance::JudgedProvenance,
 };
@@ -48,55 +53,58 @@ impl Call {
             return;
         }
         // Without a mirror, a light client would warn about each vote that it has never needed.
-        let resolve = || -> Result<_> {
-            Ok(self.unattended().judgement(store, None)?.resolve(&evaluation.derivations, roots)?)
+        let report = || {
+            let trust = self.unattended().judgement(store, None)?;
+            self.machine.report_dissent(&trust, &trust.resolve(&evaluation.derivations, roots)?)
         };
-        match resolve() {
-            Ok(resolution) => self.machine.report_dissent(&resolution),
-            // A local build stands without a valid policy.
-            Err(cause) => self.machine.tell(Notice::DissentUnknown(&cause)),
+        // A local build stands without a valid policy.
+        if let Err(cause) = report() {
+            self.machine.tell(Notice::DissentUnknown(&cause));
         }
     }
 
     /// Switches to an earlier generation. Dissent may have arrived since its programs were installed.
     pub fn rollback(&self, generation: Option<u32>) -> Result<Switch> {
         let switch = self.machine.profile()?.rollback(generation)?;
-        // A rollback must also work when nothing else does.
-        if let Err(cause) = self.check_restored(&switch) {
-            self.machine.tell(Notice::DissentUnknown(&cause));
-        }
+        let restored =
+            switch.after.iter().filter(|(name, program)| switch.before.get(*name) != Some(program));
+        let listing = |(name, program): (&Name, &Installed)| Listing {
+            name: name.to_string(),
+            place: listings::Place::Installed(program.clone()),
+        };
+        programs::warn(self, restored.map(listing));
         Ok(switch)
     }
+}
 
-    /// Reports the known dissent about the programs that a switch has brought back.
-    fn check_restored(&self, switch: &Switch) -> Result<()> {
-        for (name, program) in &switch.after {
-            let is_restored = switch.before.get(name) != Some(program);
-            if is_restored && self.attesters().is_ok_and(|roster| !roster.is_empty()) {
-                self.check_program(name, program.nar)?;
+/// A step whose outputs are used on the votes of others.
+pub(crate) struct Voted<'v> {
+    pub(crate) action: &'v ActionId,
+    pub(crate) name: &'v Name,
+}
+
+impl Machine {
+    /// Reports the first step whose quorum needs a voter that this machine has caught cheating.
+    pub(crate) fn report_cheats<'v>(
+        &self,
+        trust: &TrustState,
+        steps: impl DoubleEndedIterator<Item = Voted<'v>>,
+    ) -> Result<()> {
+        // The last step has the name that the user knows.
+        let mut steps = steps.rev().peekable();
+        let cheats = if steps.peek().is_some() { trust.cheats()? } else { BTreeSet::new() };
+
+        for Voted { action, name } in steps.filter(|_| !cheats.is_empty()) {
+            let voters = trust.decisive(&cheats, action, name)?;
+            if !voters.is_empty() {
+                self.tell(Notice::CheatInQuorum { name, voters: &voters });
+                break;
             }
         }
         Ok(())
     }
 
-    fn check_program(&self, name: &Name, nar: NarHash) -> Result<()> {
-        let store = self.machine.store()?;
-        let Some(origin) = producers::find(self, &store, &Wanted::Output(nar))? else {
-            return Ok(());
-        };
-        let trust = self.judgement(&store, None)?;
-        let (known, verdict) = trust.outputs(&origin.action, None, name)?;
-        let voted = verdict.reasoning.sides.iter().map(|side| &side.outputs);
-        let mut all = known.iter().map(|(outputs, _)| outputs).chain(voted);
-        let used = all.find(|outputs| outputs.values().any(|output| output.nar == nar));
-        self.machine.report_verdict(name.into(), &origin.action, used, &verdict);
-        let judged = self.judge_provenance(&store, None, &trust, origin.action)?;
-        self.machine.report_provenance(&store, &judged)
-    }
-}
-
-impl Machine {
-    pub(crate) fn report_dissent(&self, resolution: &Resolution) {
+    pub(crate) fn report_dissent(&self, trust: &TrustState, resolution: &Resolution) -> Result<()> {
         let roots = Vec::from_iter(resolution.nodes.iter().filter(|node| node.root));
         for node in &resolution.nodes {
             let package = roots.first().filter(|_| roots.len() == 1 && !node.root);
@@ -113,10 +121,23 @@ impl Machine {
                 NodeState::Accepted { .. } | NodeState::Blocked { .. } => {}
             }
         }
+
+        let voted = resolution.nodes.iter().filter_map(|node| match &node.state {
+            NodeState::Accepted { by: OutputSource::Quorum, action, .. } => {
+                Some(Voted { action, name: &node.name })
+            }
+            _ => None,
+        });
+        self.report_cheats(trust, voted)
     }
 
     /// Like [`Machine::report_dissent`], for an action that was requested by its id.
-    pub(crate) fn report_provenance(&self, store: &Store, judged: &JudgedProvenance) -> Result<()> {
+    pub(crate) fn report_provenance(
+        &self,
+        store: &Store,
+        trust: &TrustState,
+        judged: &JudgedProvenance,
+    ) -> Result<()> {
         for (action, verdict) in &judged.verdicts {
             if let Some(built) = store.realisation(action)? {
                 self.report_verdict((&built.name).into(), action, Some(&built.outputs), verdict);
@@ -124,7 +145,10 @@ impl Machine {
                 self.report_verdict((&Name::unknown()).into(), action, verdict.accepted(), verdict);
             }
         }
-        Ok(())
+
+        let name = &Name::unknown();
+        let accepted = judged.verdicts.iter().filter(|(_, verdict)| verdict.accepted().is_some());
+        self.report_cheats(trust, accepted.map(|(action, _)| Voted { action, name }))
     }
 
     fn report_verdict(

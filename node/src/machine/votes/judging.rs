@@ -89,21 +89,34 @@ impl Call {
             evidence,
             light,
         )?;
-        Ok(match self.machine.group_file().read()? {
-            Some(group) => trust.in_group(&group.chain, self.machine.cache())?,
-            None => trust,
-        })
+        let mut trust = trust.with_own_signers(self.machine.own_signers()?);
+        if self.request.is_binding {
+            trust = trust.map_policy(Policy::binding);
+        }
+
+        let Some(group) = self.machine.group_file().read()? else { return Ok(trust) };
+        let trust = trust.in_group(&group.chain, self.machine.cache())?;
+        self.hold_to_agreed_rule(trust, &group.chain, policy.as_ref())
     }
 
     /// Returns the user's roster with the members of the group.
     pub fn attesters(&self) -> Result<Roster> {
         let mut roster = attest::group::roster(self.machine.home())?;
-        if let Some(author) = &self.request.author
-            && self.machine.keys().attester()? != Some(author.key)
-        {
-            add_author(&mut roster, author.key)?;
-        }
+        self.add_author(&mut roster)?;
         Ok(roster)
+    }
+
+    /// Gives the author of a link a vote, unless their key has one already.
+    pub(crate) fn add_author(&self, roster: &mut Roster) -> Result<()> {
+        let Some(key) = self.request.author.as_ref().map(|author| author.key) else {
+            return Ok(());
+        };
+        if self.machine.keys().attester()? == Some(key) || roster.name_of(&key).is_some() {
+            return Ok(());
+        }
+        let name =
+            Name::new(format!("author-{:.8}", bare(&key))).expect("base32 is valid in a name");
+        Ok(roster.add(name, Attester::new(key)).map_err(TrustStateError::Own)?)
     }
 
     /// Returns the user's policy, or else that of the group.
@@ -271,13 +284,4 @@ fn agreeing_voters(trust: &TrustState, action: &ActionId) -> Result<BTreeSet<Nam
     let Some((outputs, _)) = known else { return Ok(BTreeSet::new()) };
     let sides = verdict.reasoning.sides.into_iter().filter(|side| side.outputs == outputs);
     Ok(sides.flat_map(|side| side.votes).map(|vote| vote.voter).collect())
-}
-
-/// Gives the author of a link a vote, unless the roster has their key already.
-fn add_author(roster: &mut Roster, key: AttesterKey) -> Result<(), TrustStateError> {
-    if roster.name_of(&key).is_some() {
-        return Ok(());
-    }
-    let name = Name::new(format!("author-{:.8}", bare(&key))).expect("base32 is valid in a name");
-    roster.add(name, Attester::new(key)).map_err(TrustStateError::Own)
 }

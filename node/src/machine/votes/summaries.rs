@@ -11,13 +11,14 @@ use attest::judgement::{Excerpts as _, TrustState};
 use protocol::{id::ActionId, name::Name};
 use serde::{Deserialize, Serialize};
 use store::Store;
-use trust::{group::PackageSet, verdict::Side};
+use trust::group::PackageSet;
 
 use super::{
     listings::{self, Listing},
     packages::{JudgedPackage, Status},
 };
 use crate::machine::{Call, Error, Project, Result};
+use crate::trails::{Fault, FaultKind};
 
 /// Maximum age of a current summary, in seconds. Votes become stale without any new statement.
 const AGE_MAX: u64 = 3600;
@@ -31,6 +32,8 @@ pub struct Summary {
     pub builders: Vec<Name>,
     /// The builders that have got other outputs in the deciding step.
     pub dissenters: Vec<Name>,
+    /// The fault of the installed or pinned bytes.
+    pub fault: Option<Fault>,
     /// The time of the verdict.
     pub judged: u64,
     /// A hash of the statements and the roster at that time.
@@ -46,6 +49,7 @@ impl Summary {
             status: package.status(),
             builders: package.builders().into_iter().cloned().collect(),
             dissenters: contested.iter().flat_map(|step| step.dissenters()).cloned().collect(),
+            fault: None,
             judged: attest::now(),
             state: String::new(),
         }
@@ -59,6 +63,7 @@ impl Summary {
             status: Status::Unknown,
             builders: Vec::new(),
             dissenters: Vec::new(),
+            fault: None,
             judged: attest::now(),
             state: String::new(),
         }
@@ -136,60 +141,34 @@ pub fn for_group(call: &Call, store: &Arc<Store>, time: Duration) -> Result<Vec<
     summarize(&call.onlooker(&group), store, group.packages(attest::now()), time)
 }
 
-/// Returns the pinned and installed programs about which builders disagree, after asking the group.
-pub fn contested_programs(call: &Call) -> Result<Vec<(Listing, Summary)>> {
-    let programs = listings::programs(call)?;
-    if programs.is_empty() || call.attesters()?.is_empty() {
-        return Ok(Vec::new());
-    }
-    let call = &call.unattended();
-    let store = call.machine.store()?;
-    call.ask_mirrors(&store)?;
-    if !has_excerpts(call, &store)?
-        && store.disputed_actions()?.is_empty()
-        && store.realisations()?.next().is_none()
-    {
-        return Ok(Vec::new());
-    }
-    let trust = call.judgement(&store, None)?;
-    let mut contested = Vec::new();
-    for listing in programs {
-        let package = listings::judge(call, &trust, &listing)?;
-        let summary = for_program(&store, &trust, &listing, package.as_ref())?;
-        contested.extend(summary.status.is_contested().then_some((listing, summary)));
-    }
-    Ok(contested)
-}
-
 /// Returns `true` if some of the group's statements are only requested when a verdict needs them.
 pub fn has_excerpts(call: &Call, store: &Store) -> Result<bool> {
     Ok(call.light_feeds(store)?.is_some_and(|light| !light.feeds().is_empty()))
 }
 
-/// Summarizes a pinned or installed program. Without its package, only a dissent can be found.
+/// Summarizes a pinned or installed program. A fault of its bytes outweighs its package's verdict.
 pub fn for_program(
-    store: &Store,
-    trust: &TrustState,
     listing: &Listing,
     package: Option<&JudgedPackage>,
-) -> Result<Summary> {
-    if let Some(package) = package {
-        return Ok(Summary::new(package));
-    }
-    let mut summary = Summary::unknown();
-    let Some(program) = listing.program() else { return Ok(summary) };
-    summary.version = program.version.as_ref().map(ToString::to_string);
-    let has_program = |side: &&Side| side.outputs.values().any(|output| output.nar == program.nar);
-    for action in store.disputed_actions()?.into_iter().chain(store.producers(&program.nar)?) {
-        let sides = trust.verdict(&action, &Name::unknown())?.reasoning.sides;
-        let (own, others): (Vec<_>, Vec<_>) = sides.iter().partition(has_program);
-        if !own.is_empty() && !others.is_empty() {
-            let votes = others.iter().flat_map(|side| &side.votes);
-            summary.dissenters = votes.map(|vote| vote.voter.clone()).collect();
-            summary.status = Status::Disputed;
+    fault: Option<Fault>,
+) -> Summary {
+    let mut summary = package.map_or_else(Summary::unknown, Summary::new);
+    let installed = listing.program().and_then(|program| program.version.as_ref());
+    summary.version = summary.version.or(installed.map(ToString::to_string));
+
+    if let Some(fault) = fault {
+        if fault.kind != FaultKind::Disputed || !summary.status.is_contested() {
+            summary.status = if fault.kind == FaultKind::Unaccepted {
+                Status::Untrusted
+            } else {
+                Status::Disputed
+            };
+            summary.builders.clear();
+            summary.dissenters.clone_from(&fault.dissenters);
         }
+        summary.fault = Some(fault);
     }
-    Ok(summary)
+    summary
 }
 
 fn state(store: &Store, trust: &TrustState) -> Result<String> {

@@ -88,12 +88,13 @@ pub(super) fn table<'r>(caption: &str, rows: impl IntoIterator<Item = &'r Row>) 
                 a href=(address(listing)) { (Plain(listing.name.trim_matches('"'))) }
                 @if let Place::Pinned(_) = listing.place { span.dim { " pinned" } }
             }
-            @if let Some(Summary { version, status: verdict, builders: agreeing, dissenters, .. }) = summary {
+            @if let Some(Summary { version, status: verdict, builders: agreeing, dissenters, fault, .. }) = summary {
                 td { (Plain(version.as_deref().unwrap_or_default())) }
                 td { (status(*verdict)) }
                 td {
                     (Plain(builders(agreeing)))
                     @if !dissenters.is_empty() { " " span.error { "≠ " (Plain(builders(dissenters))) } }
+                    @if let Some(fault) = fault { p.error { (Plain(report::packages::warning(fault))) } }
                 }
             } @else {
                 td {} td.dim { "being judged" } td {}

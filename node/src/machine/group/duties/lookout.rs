@@ -6,7 +6,10 @@ use std::{
 };
 
 use attest::judgement::TrustState;
-use protocol::{id::ActionId, key::AttesterKey};
+use protocol::{
+    id::{ActionId, GroupId},
+    key::AttesterKey,
+};
 use store::Store;
 use trust::{
     audit::{Dispute, Severity},
@@ -24,6 +27,8 @@ pub struct Lookout {
     examined: BTreeMap<AttesterKey, u64>,
     revision: Option<[u8; 32]>,
     roster: Roster,
+    /// The group's version, while it has a rule that is not agreed.
+    unagreed: Option<GroupId>,
 }
 
 impl Lookout {
@@ -31,7 +36,8 @@ impl Lookout {
     pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<TrustState>> {
         let revision = store.revision()?;
         let roster = call.attesters()?;
-        if revision == self.revision && roster == self.roster {
+        let unagreed = call.machine.open_change()?.map(|change| change.current.id());
+        if revision == self.revision && roster == self.roster && unagreed == self.unagreed {
             return Ok(None);
         }
         // A disagreement does not depend on the policy, which may be invalid.
@@ -59,7 +65,7 @@ impl Lookout {
                 disputes.insert(action, dispute);
             }
         }
-        *self = Self { disputes, examined, revision, roster };
+        *self = Self { disputes, examined, revision, roster, unagreed };
         Ok(Some(trust))
     }
 }

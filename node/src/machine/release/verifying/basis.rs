@@ -11,13 +11,16 @@ use serde::Serialize;
 
 use super::{
     graph::Graph,
-    inputs::{InputKind, Inputs, OpaqueInput, origin},
+    inputs::{InputKind, Inputs, OpaqueInput},
     sha256,
     subject::{Form, text},
 };
 use crate::{
     archives::files,
-    machine::{Call, Result},
+    machine::{
+        Call, Result,
+        prebuilt::{self, Prebuilt},
+    },
 };
 
 /// The beginnings of the locations and of the names under which the package sets fetch compilers.
@@ -42,6 +45,8 @@ pub struct Basis {
     pub uncompiled: Vec<Uncompiled>,
     /// `true` if a compiler has made the output, and both lists are empty.
     pub is_from_source: bool,
+    /// The compilers and the other binaries that no vote covers.
+    pub prebuilt: Vec<Prebuilt>,
 }
 
 #[derive(Serialize)]
@@ -96,7 +101,12 @@ impl Basis {
             Some(Form::Digest(_)) | None => Vec::new(),
         };
         let is_from_source = inputs.opaque.is_empty() && uncompiled.is_empty();
-        Ok(Self { inputs: inputs.opaque.into_iter().collect(), uncompiled, is_from_source })
+        Ok(Self {
+            inputs: inputs.opaque.into_iter().collect(),
+            uncompiled,
+            is_from_source,
+            prebuilt: prebuilt::find(graph.evaluation),
+        })
     }
 
     /// Records that the build gives a part only if the source has a copy of it.
@@ -119,7 +129,10 @@ fn lineages(graph: &Graph<'_>, inputs: &Inputs) -> BTreeMap<DerivationId, Lineag
                     location.starts_with(start) || fetch.name.as_str().contains(start)
                 });
                 let has_compiler = is_compiler && !inputs.downloads.contains(id);
-                Lineage { has_compiler, download: (!has_compiler).then(|| origin(fetch)) }
+                Lineage {
+                    has_compiler,
+                    download: (!has_compiler).then(|| prebuilt::locations(fetch)),
+                }
             }
             Kind::Build(build) => {
                 let dependencies = graph.evaluation.derivations[id].dependencies();

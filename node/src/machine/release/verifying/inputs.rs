@@ -132,7 +132,7 @@ impl Inputs {
         fetches.retain(|_, fetch| !inputs.is_locked(fetch));
         inputs.remove_toolchain(call, &mut fetches)?;
         for (id, fetch) in fetches {
-            let name = origin(fetch);
+            let name = crate::machine::prebuilt::locations(fetch);
             inputs.opaque.insert(OpaqueInput {
                 kind: InputKind::Download,
                 name,
@@ -225,17 +225,6 @@ impl Inputs {
         }
         Ok(())
     }
-}
-
-/// Returns the locations of a download, without logins. A file from peers has only a name.
-pub(super) fn origin(fetch: &Fetch) -> String {
-    let shown = |text: &String| match text.parse().ok()? {
-        Location::Archive(_) => None,
-        Location::Url(_) => Some(fetch::redacted(text)),
-        _ => Some(text.clone()),
-    };
-    let locations = Vec::from_iter(fetch.locations.iter().filter_map(shown));
-    if locations.is_empty() { fetch.name.to_string() } else { locations.join(" or ") }
 }
 
 fn is_lock_file(name: &str) -> bool {

@@ -1,0 +1,40 @@
+//! Checks who decides in the store's group, and what a single key could do to it.
+
+use node::machine::{Call, group::pushing};
+use report::{agreement, exit::CliError};
+
+use super::{Check, State};
+
+/// Returns a warning if the group has too few fresh members to accept anything.
+pub(super) fn staleness(call: &Call) -> Option<Check> {
+    let trust = call.standing(&call.machine.store().ok()?).ok()??.trust;
+    let found = "too few members have signed recently, so nothing is accepted";
+    (!trust.policy().has_quorum(trust.voters()))
+        .then(|| Check::problem(State::Warning, "group", found, "run `assize group show`"))
+}
+
+pub(super) fn authority(call: &Call) -> Result<Vec<Check>, CliError> {
+    let machine = &call.machine;
+    let Some(standing) = call.standing(&machine.store()?)? else { return Ok(Vec::new()) };
+    let warning =
+        |found: &str, remedy: &str| Check::problem(State::Warning, "authority", found, remedy);
+    let mut checks = Vec::new();
+
+    if let Some(text) = agreement::warning(&standing) {
+        checks.push(warning(
+            text.trim_end_matches(agreement::REVIEW).trim_end_matches("; "),
+            agreement::REVIEW,
+        ));
+    }
+    if machine.exposed_admin(&standing.document, pushing::remembered(machine)?.is_some())?.is_some()
+    {
+        checks.push(warning(agreement::EXPOSED_ADMIN, agreement::HAND_OVER));
+    }
+    let weaknesses = agreement::single_keys(&standing.document);
+    checks.extend(weaknesses.iter().map(|weakness| warning(&weakness.fact, weakness.remedy)));
+
+    if checks.is_empty() {
+        checks.push(Check::good("authority", "no single key can capture or end the group"));
+    }
+    Ok(checks)
+}

@@ -1,0 +1,111 @@
+//! Adds to a [`TrustState`] what follows from the versions of its group (SPEC §24.3, §24.4, §24.6).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use local::cache::Cache;
+use protocol::key::AttesterKey;
+use store::LookupError;
+use trust::{
+    group::{Chain, Document, approvals::Approval},
+    ledger::Voters,
+    policy::Policy,
+    roster::Roster,
+};
+
+use super::{TrustState, TrustStateError};
+use crate::{news::Obstacle, summary::Summary};
+
+impl TrustState {
+    /// Makes the voters stale that have acknowledged a version that `chain` lacks (SPEC §24.3).
+    pub fn in_group(mut self, chain: &Chain, cache: &Cache) -> Result<Self, LookupError> {
+        for (key, name) in self.voters.clone().keys() {
+            let summary = self.summary(key, chain.current(), cache)?;
+            if let Some(version) = summary.acknowledged.filter(|version| chain.lacks(version)) {
+                self.obstacles.insert(name.clone(), Obstacle::Version(version.number));
+                self.voters.set_stale(name);
+            }
+        }
+        Ok(self)
+    }
+
+    /// Returns what a feed and its excerpt say about a group.
+    fn summary(
+        &self,
+        key: &AttesterKey,
+        group: &Document,
+        cache: &Cache,
+    ) -> Result<Summary, LookupError> {
+        let mut summary = Summary::read(&self.store, cache, key, Some(group))?;
+        self.excerpted(key).for_each(|signed| summary.add(group, signed.statement()));
+        Ok(summary)
+    }
+}
+
+#[doc(hidden)]
+impl TrustState {
+    /// Accepts only the outputs that also meet the rules of `policy`. `roster` has the members of `version`.
+    pub fn with_agreed(
+        mut self,
+        version: &Document,
+        policy: Policy,
+        roster: &Roster,
+    ) -> Result<Self, TrustStateError> {
+        let earlier = Voters::new(roster, self.own, &self.key_statuses, crate::now());
+        let had_checked_proofs = self.policy.needs_checked_proofs();
+        self.policy = self.policy.with_agreed(policy, &earlier, &self.voters);
+        self.agreed = Some(version.clone());
+
+        if had_checked_proofs { Ok(self) } else { Ok(self.with_checked_proofs()?) }
+    }
+
+    /// Returns the last agreed version of the group, if the current one has another rule.
+    pub fn agreed(&self) -> Option<&Document> {
+        self.agreed.as_ref()
+    }
+
+    /// Returns the version to which the members' approvals lead from `agreed`.
+    pub fn last_agreed<'c>(
+        &self,
+        chain: &'c Chain,
+        agreed: &'c Document,
+        cache: &Cache,
+    ) -> Result<&'c Document, LookupError> {
+        let now = crate::now();
+        let mut keys = BTreeSet::new();
+        for run in chain.since(agreed).chunk_by(Document::has_same_rule) {
+            let voters = Voters::new(run[0].members(), None, &self.key_statuses, now);
+            keys.extend(voters.keys().map(|(key, _)| *key));
+        }
+
+        let mut approvals = Vec::new();
+        for key in keys {
+            let approved = self.summary(&key, agreed, cache)?.approved;
+            approvals.extend(approved.into_iter().map(|(seq, version)| Approval {
+                key,
+                seq,
+                version,
+            }));
+        }
+        Ok(chain.last_agreed(agreed, &approvals, &self.key_statuses, now))
+    }
+
+    /// Returns the tag of each member's node, by the key under which `group` lists the member.
+    pub fn member_nodes(
+        &self,
+        group: &Document,
+        cache: &Cache,
+    ) -> Result<BTreeMap<AttesterKey, String>, LookupError> {
+        let mut tags = BTreeMap::new();
+        for (name, member) in group.members().iter() {
+            // The statement of a later key replaces that of an earlier one.
+            for key in self.voters.keys_of(name) {
+                let Some(node) = self.summary(&key, group, cache)?.node else { continue };
+                let status = self.key_statuses.get(&key);
+                if status.is_none_or(|status| status.invalidation(node.seq).is_none()) {
+                    tags.insert(member.key, node.tag);
+                }
+            }
+        }
+        Ok(tags)
+    }
+}

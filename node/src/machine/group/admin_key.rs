@@ -1,0 +1,55 @@
+//! The key with which a store signs the versions of its group.
+//!
+//! A node needs the store's own key all the time, so an intruder on the machine can use that key.
+//! An admin therefore has a second one in `keys/admin`, whose passphrase is stored nowhere.
+
+use attest::key::KeyFile;
+use protocol::key::AttesterKey;
+use trust::group::Document;
+
+use crate::machine::{Error, Machine, Result};
+
+#[doc(hidden)]
+impl Machine {
+    /// Returns the admin of a new group: the protected key, or else the store's own.
+    pub(super) fn founder(&self) -> Result<AttesterKey> {
+        Ok(self.keys().admin()?.map_or_else(|| self.key(), Ok)?.attester())
+    }
+
+    /// Returns the keys of this store that can be admins.
+    fn admin_keys(&self) -> Result<Vec<KeyFile>> {
+        Ok(self.keys().admin()?.into_iter().chain(self.keys().load()?).collect())
+    }
+
+    /// Returns this store's keys that are admins of one of these versions.
+    pub(super) fn keys_among_admins(&self, versions: &[&Document]) -> Result<Vec<KeyFile>> {
+        let is_admin = |key: &KeyFile| {
+            versions.iter().any(|version| version.terms().admins.contains(&key.attester()))
+        };
+        Ok(self.admin_keys()?.into_iter().filter(is_admin).collect())
+    }
+
+    /// Decrypts one of [`Machine::admin_keys`].
+    pub(super) fn unlock_admin(&self, key: KeyFile) -> Result<KeyFile> {
+        if Some(key.attester()) == self.keys().attester()? || key.is_available() {
+            return self.unlock(key);
+        }
+        let passphrase = self.frontend.admin_passphrase().map_err(Error::Passphrase)?;
+        Ok(key.decrypt(&passphrase)?)
+    }
+
+    /// Returns an admin's key that this machine's node or job can use without a person, if the machine
+    /// serves the group. `has_mirror` is `true` if it writes a mirror.
+    pub fn exposed_admin(&self, group: &Document, has_mirror: bool) -> Result<Option<AttesterKey>> {
+        // One person who tries a group on their own machine has no server.
+        let is_server = self.is_listed_in(group)? || has_mirror && group.members().len() > 1;
+        if !is_server {
+            return Ok(None);
+        }
+        let is_own =
+            |key: &KeyFile| self.keys().attester().is_ok_and(|own| own == Some(key.attester()));
+        let is_usable =
+            |key: &&KeyFile| key.is_available() || is_own(key) && self.frontend.knows_passphrase();
+        Ok(self.keys_among_admins(&[group])?.iter().find(is_usable).map(KeyFile::attester))
+    }
+}

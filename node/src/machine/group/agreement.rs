@@ -1,0 +1,117 @@
+//! Holds a machine to the last agreed rule of its group, and moves that rule on (SPEC §24.6).
+
+use attest::{
+    agreement::Agreement,
+    judgement::{TrustState, TrustStateError},
+};
+use serde_json::Value;
+use trust::{
+    group::{Chain, Document},
+    policy::Policy,
+    roster::Roster,
+};
+
+use crate::machine::{Call, Machine, MemberError, Result};
+
+/// A change of the members or the policy that is not agreed yet.
+pub struct OpenChange {
+    pub agreed: Document,
+    pub current: Document,
+    /// `true` if this machine's approval counts for other users.
+    pub needs_own_approval: bool,
+}
+
+#[doc(hidden)]
+impl Machine {
+    /// Returns `None` if the store's group has the agreed rule, or if there is no group.
+    pub fn open_change(&self) -> Result<Option<OpenChange>> {
+        self.group()?.map_or(Ok(None), |current| self.change_to(&current))
+    }
+
+    /// Returns the change that agreeing to a version would mean, if any.
+    pub fn change_to(&self, version: &Document) -> Result<Option<OpenChange>> {
+        let Some(group) = self.group_file().read()? else { return Ok(None) };
+        let agreed = Agreement::read(self.home(), &group.chain)?.agreed(&group.chain);
+        if version.terms().number <= agreed.terms().number || version.has_same_rule(agreed) {
+            return Ok(None);
+        }
+
+        Ok(Some(OpenChange {
+            needs_own_approval: agreed.member(&self.keys().attesters()?).is_some(),
+            agreed: agreed.clone(),
+            current: version.clone(),
+        }))
+    }
+
+    /// Agrees to a version that the store has. A member's node, or its next push, publishes that.
+    pub fn agree(&self, version: &Document) -> Result<()> {
+        let group = self.group_file().read()?.ok_or(MemberError::NoGroup)?;
+        Ok(Agreement::choose(self.home(), &group.chain, version)?)
+    }
+}
+
+impl Call {
+    /// Adds the agreed rule to `trust`, whose policy was compiled from `policy`.
+    pub(crate) fn hold_to_agreed_rule(
+        &self,
+        trust: TrustState,
+        chain: &Chain,
+        policy: Option<&Value>,
+    ) -> Result<TrustState> {
+        if self.request.is_for_others {
+            return Ok(trust);
+        }
+        let Some(agreed) = Agreement::read(self.machine.home(), chain)?.outdated(chain) else {
+            return Ok(trust);
+        };
+
+        // The user's own policy stays, but its names mean the keys that were agreed.
+        let is_own = |policy: &&Value| **policy != chain.current().terms().policy;
+        let policy = policy.filter(is_own).unwrap_or(&agreed.terms().policy);
+        let mut roster = self.agreed_roster(agreed, chain.current())?;
+        let compiled = Policy::compile(policy, &roster, attest::now()).or_else(|_| {
+            // The user has named a member who has joined since then.
+            for (name, attester) in trust.roster().iter() {
+                let _ = roster.add(name.clone(), attester.clone());
+            }
+            Policy::compile(policy, &roster, attest::now())
+        });
+
+        match compiled {
+            Ok(compiled) => Ok(trust.with_agreed(agreed, compiled, &roster)?),
+            // Only the new version gives that policy a meaning, as with a new pool of members.
+            Err(_) => {
+                let rule = Policy::compile(&agreed.terms().policy, &roster, attest::now());
+                Ok(trust.with_agreed(agreed, rule.map_err(TrustStateError::Policy)?, &roster)?)
+            }
+        }
+    }
+
+    /// Returns the user's roster with the members of `agreed`. A renewal extends their time too.
+    fn agreed_roster(&self, agreed: &Document, current: &Document) -> Result<Roster> {
+        let own = self.machine.keys().attesters()?;
+        let expires = current.terms().expires;
+        // The user may have given a former member's name to another builder.
+        let mut roster = agreed
+            .extend_until(&self.machine.roster().read()?, &own, expires)
+            .or_else(|_| agreed.extend_until(&Roster::default(), &own, expires))?;
+        self.add_author(&mut roster)?;
+        Ok(roster)
+    }
+
+    /// Moves the agreed rule on, as far as the approvals in `trust` allow. Returns `true` if it moved.
+    pub(super) fn advance_agreement(&self, trust: &TrustState, chain: &Chain) -> Result<bool> {
+        let home = self.machine.home();
+        let agreed = Agreement::read(home, chain)?.agreed(chain);
+        if agreed.id() == chain.current().id() {
+            return Ok(false);
+        }
+
+        let last = trust.last_agreed(chain, agreed, self.machine.cache())?;
+        let has_moved = last.id() != agreed.id();
+        if has_moved {
+            Agreement::advance(home, chain, last)?;
+        }
+        Ok(has_moved)
+    }
+}

@@ -1,0 +1,145 @@
+//! The steps that have led to each installed or pinned program.
+//!
+//! A package's recipe shows what the votes say today. The user may still be running what two liars
+//! have said last week, and no recipe leads there once they are removed. Each installation therefore
+//! saves its *trail*: the actions and the outputs on which it has relied.
+
+use std::{collections::BTreeSet, fs, io, path::Path};
+
+use local::document;
+use protocol::{
+    format::Format,
+    id::{ActionId, NarHash},
+    name::Name,
+    output::Outputs,
+};
+use run::profile::{Installed, refuted};
+use serde::{Deserialize, Serialize};
+use store::Store;
+use trust::resolve::{NodeState, Resolution};
+
+const FORMAT: Format = Format { name: "trail", version: 1 };
+
+/// Maximum size of a saved trail, in bytes.
+const BYTES_MAX: u64 = 64 << 20;
+
+const DIRECTORY: &str = "trails";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Trail {
+    version: u64,
+    /// Each step comes after its inputs.
+    pub(crate) steps: Vec<Step>,
+    /// `true` if the votes were in a release file, so that the store may lack them.
+    pub(crate) is_detached: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Step {
+    pub(crate) name: Name,
+    pub(crate) action: ActionId,
+    pub(crate) outputs: Vec<NarHash>,
+}
+
+/// The worst fact about the steps of a program.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fault {
+    pub command: String,
+    /// The package, if a project pins the program.
+    pub pinned_attribute: Option<String>,
+    pub kind: FaultKind,
+    pub action: ActionId,
+    /// The builders that have got other outputs in that step.
+    pub dissenters: Vec<Name>,
+}
+
+/// The kinds of fault, from the worst to the mildest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum FaultKind {
+    /// This machine has executed the step, and has got other outputs.
+    False,
+    /// The policy accepts other outputs.
+    Overruled,
+    /// Builders disagree.
+    Disputed,
+    /// The votes that are left do not satisfy the policy.
+    Unaccepted,
+}
+
+impl Step {
+    pub(crate) fn new(name: &Name, action: ActionId, outputs: &Outputs) -> Self {
+        Self {
+            name: name.clone(),
+            action,
+            outputs: outputs.values().map(|output| output.nar).collect(),
+        }
+    }
+
+    /// Returns `true` if these outputs include the ones on which the program relies.
+    pub(crate) fn matches(&self, outputs: &Outputs) -> bool {
+        self.outputs.iter().all(|nar| outputs.values().any(|output| output.nar == *nar))
+    }
+}
+
+impl Trail {
+    pub(crate) fn new(steps: Vec<Step>) -> Self {
+        Self { version: FORMAT.version, steps, is_detached: false }
+    }
+
+    /// Leaves out the steps without known outputs, such as those that a cluster has executed.
+    pub(crate) fn from_resolution(resolution: &Resolution) -> Self {
+        let steps = resolution.nodes.iter().filter_map(|node| match &node.state {
+            NodeState::Accepted { action, outputs, .. } => {
+                Some(Step::new(&node.name, *action, outputs))
+            }
+            NodeState::Execute { .. } | NodeState::Blocked { .. } => None,
+        });
+        Self::new(steps.collect())
+    }
+
+    #[must_use]
+    pub(crate) fn detached(self, is_detached: bool) -> Self {
+        Self { is_detached, ..self }
+    }
+
+    /// A damaged file counts as missing.
+    pub(crate) fn read(home: &Path, program: &Installed) -> Option<Self> {
+        Self::read_file(&home.join(DIRECTORY).join(program.fingerprint()))
+    }
+
+    fn read_file(path: &Path) -> Option<Self> {
+        let text = document::read(path, BYTES_MAX).ok()??;
+        FORMAT.check_json(&text).ok()?;
+        serde_json::from_str(&text).ok()
+    }
+
+    /// Replaces the trail of a program, and with it any proof against the earlier one.
+    pub(crate) fn save(&self, home: &Path, program: &Installed) -> io::Result<()> {
+        if Self::read(home, program).as_ref() == Some(self) {
+            return Ok(());
+        }
+        let directory = home.join(DIRECTORY);
+        fs::create_dir_all(&directory)?;
+        document::write(&directory.join(program.fingerprint()), &serde_json::to_vec(self)?)?;
+        refuted::set(home, &program.fingerprint(), false)
+    }
+}
+
+/// Stops the programs that rely on other outputs than this machine has just got for these actions.
+pub(crate) fn mark_refuted(store: &Store, executed: &[ActionId]) -> io::Result<()> {
+    let executed = BTreeSet::from_iter(executed);
+    let is_refuted = |step: &Step| {
+        executed.contains(&step.action)
+            && matches!(store.realisation(&step.action), Ok(Some(built)) if !step.matches(&built.outputs))
+    };
+
+    let files = fs::read_dir(store.home().join(DIRECTORY)).into_iter().flatten().flatten();
+    for file in files.filter(|_| !executed.is_empty()) {
+        if Trail::read_file(&file.path()).is_some_and(|trail| trail.steps.iter().any(is_refuted)) {
+            refuted::set(store.home(), &file.file_name().to_string_lossy(), true)?;
+        }
+    }
+    Ok(())
+}
