@@ -11,6 +11,8 @@
 //! encoding and decoding. Each function returns `true` if the decoder accepts the input. This makes
 //! it possible to detect a target that rejects all of its seeds, and so tests nothing.
 
+mod groups;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
@@ -51,6 +53,8 @@ use trust::{
     verdict::judge,
 };
 
+pub use self::groups::{document, feed_index, link, sigstore};
+
 /// A decoder and its test inputs.
 #[derive(Debug, Clone, Copy)]
 pub struct Target {
@@ -66,6 +70,9 @@ pub struct Target {
 
 /// Number of corrupted inputs for decoders that take only microseconds.
 const FAST_MUTATIONS: u32 = 20_000;
+
+/// Number of corrupted inputs for decoders that verify signatures.
+const SIGNED_MUTATIONS: u32 = 4_000;
 
 /// Number of corrupted inputs for decoders that open a store.
 const SLOW_MUTATIONS: u32 = 400;
@@ -207,6 +214,25 @@ pub const TARGETS: &[Target] = &[
         check: module,
         seeds: &["spec/fuzz/seeds/module"],
         mutations: FAST_MUTATIONS,
+    },
+    Target {
+        name: "document",
+        check: document,
+        seeds: &["vectors/group"],
+        mutations: SIGNED_MUTATIONS,
+    },
+    Target { name: "link", check: link, seeds: &["vectors/link"], mutations: FAST_MUTATIONS },
+    Target {
+        name: "feed_index",
+        check: feed_index,
+        seeds: &["spec/fuzz/seeds/feed_index"],
+        mutations: SIGNED_MUTATIONS,
+    },
+    Target {
+        name: "sigstore",
+        check: sigstore,
+        seeds: &["vectors/envelope"],
+        mutations: SIGNED_MUTATIONS,
     },
 ];
 
