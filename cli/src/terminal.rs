@@ -180,7 +180,7 @@ impl Frontend for Terminal {
             match weight {
                 Weight::Note => self.tell(&text),
                 Weight::Warning => self.warn_once(text),
-                Weight::Substitution => self.insist(text),
+                Weight::Risk => self.insist(text),
                 Weight::Doubt(action) => self.doubt_once(action, text),
             }
         }

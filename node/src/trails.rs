@@ -16,7 +16,7 @@ use protocol::{
 use run::profile::{Installed, refuted};
 use serde::{Deserialize, Serialize};
 use store::Store;
-use trust::resolve::{NodeState, Resolution};
+use trust::resolve::{NodeState, OutputSource, Resolution};
 
 const FORMAT: Format = Format { name: "trail", version: 1 };
 
@@ -31,6 +31,8 @@ pub(crate) struct Trail {
     version: u64,
     /// Each step comes after its inputs.
     pub(crate) steps: Vec<Step>,
+    /// `true` if this machine has executed every step itself.
+    pub(crate) is_local: bool,
     /// `true` if the votes were in a release file, so that the store may lack them.
     pub(crate) is_detached: bool,
 }
@@ -85,7 +87,7 @@ impl Step {
 
 impl Trail {
     pub(crate) fn new(steps: Vec<Step>) -> Self {
-        Self { version: FORMAT.version, steps, is_detached: false }
+        Self { version: FORMAT.version, steps, is_local: false, is_detached: false }
     }
 
     /// Leaves out the steps without known outputs, such as those that a cluster has executed.
@@ -96,7 +98,11 @@ impl Trail {
             }
             NodeState::Execute { .. } | NodeState::Blocked { .. } => None,
         });
-        Self::new(steps.collect())
+        let is_voted = |state: &NodeState| {
+            matches!(state, NodeState::Accepted { by: OutputSource::Quorum, .. })
+        };
+        let is_local = !resolution.nodes.iter().any(|node| is_voted(&node.state));
+        Self { is_local, ..Self::new(steps.collect()) }
     }
 
     #[must_use]

@@ -19,14 +19,14 @@ fn origin_of_a_file_passes_to_everything_that_is_made_with_it() {
     sandbox.write("files.wasm", files).write("library.o", "\0asm").write(
         "build.jsonnet",
         "local assize = import 'assize.libsonnet';
-        local copy(name, from, path) = assize.run({
-          name: name, tool: assize.source('files.wasm'), inputs: { from: from }, args: ['copy', '/in/from' + path, '/out/text'],
+        local twice(name, from, path) = assize.run({
+          name: name, tool: assize.source('files.wasm'), inputs: { from: from }, args: ['concat', '/out/text', '/in/from' + path, '/in/from' + path],
         });
         {
-          part: copy('part', assize.source('library.o') { prebuilt:: 'Compiled by Alice' }, ''),
-          app: copy('app', $.part.out, '/text'),
+          part: twice('part', assize.source('library.o') { prebuilt:: 'Compiled by Alice' }, ''),
+          app: twice('app', $.part.out, '/text'),
           download: assize.fetch({ url: 'https://example.org/tool.wasm', hash: 'sha256-47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=' }),
-          made: assize.run({ name: 'made', tool: copy('tool', $.download, ''), program: 'text' }),
+          made: assize.run({ name: 'made', tool: twice('tool', $.download, ''), program: 'text' }),
         }",
     );
     sandbox.ok(["build", "app", "-o", "result"]);

@@ -60,9 +60,9 @@ fn demo_prints_expected_results_and_cleans_up() {
     assert_shows("✔ downloaded numbers");
     assert_shows(&format!("installed numbers  nar:{nar:.12}"));
     assert_shows("error: `squares` is disputed; nothing was downloaded");
-    assert_shows("not counted: carol, entry 3: equivocated");
-    assert_shows("not counted: bob, entry 3: copied the result: the execution proof is wrong");
-    assert_shows("alice       4  honest");
+    assert_shows("not counted: carol, entry 4: equivocated");
+    assert_shows("not counted: bob, entry 4: copied the result: the execution proof is wrong");
+    assert_shows("alice       5  honest");
     assert_eq!(output.err, "");
     // No files or processes are left.
     assert_eq!(std::fs::read_dir(temp.path()).expect("a directory").count(), 0);

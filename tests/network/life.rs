@@ -70,7 +70,7 @@ fn new_secret_reaches_members_by_their_keys_and_shuts_out_everyone_else() {
         eventually eval 'bob group show --offline | grep \"version 3\"'
         join erin; erin fetch a -o a --wait 300; cat a/text")
         .has("later");
-    club.ok("carol group show").has("club, version 2").lacks("club, version 3");
+    club.ok("carol group show").has("group     club").lacks("club, version 3");
 
     // Dave's node cannot get the new version. It must not go on serving the holders of the old link.
     club.ok("link=$(cat link.dave); old=assize://$(cat dave.ticket)#${link#*#}

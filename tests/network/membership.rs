@@ -78,7 +78,7 @@ fn own_roster_and_policy_are_respected() {
         "dave trust add erin $(job1 key show); change --member erin=$(erin key show); push alice",
     );
     club.exits(12, "dave fetch b").has("trust remove");
-    club.ok("dave trust remove erin; dave fetch b");
+    club.exits(10, "dave trust remove erin; dave fetch b").has("needs 3 of 4");
     club.ok("echo \"{ policy: 'local-only' }\" >job2/config.jsonnet; job2 join $(cat link) -y; job2 build app").has("Your own policy").has("built plan");
 }
 

@@ -323,12 +323,11 @@ fn makers_of_executed_programs_can_deceive() {
     let packages = repository().join("packages");
     let command = format!("assize who-can-fool-me -f {} hello numbers.primes", packages.display());
     let answer = workspace.ok("alice", &command);
-    let (hello, primes) = answer.trim_end().rsplit_once('\n').unwrap();
-    assert!(primes.starts_with("`numbers.primes`: no builder"), "{answer}");
+    let (hello, primes) = answer.split_once("`numbers.primes`: no builder").unwrap();
+    assert!(primes.contains("(wat.wasm)") && !primes.contains("clang"), "{answer}");
     let manual = fs::read_to_string(repository().join("docs/policy.md")).unwrap();
     let documented = blocks(&manual, "console")[0].split_once('\n').unwrap().1;
-    let (before_hash, after_hash) = documented.trim_end().split_once('…').unwrap();
-    assert!(hello.starts_with(before_hash) && hello.ends_with(after_hash), "{answer}");
+    assert_eq!(hello.trim_end(), documented.trim_end());
 }
 
 /// Keys are never overwritten, and must not be readable by other users. A restored key continues

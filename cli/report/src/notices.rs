@@ -19,8 +19,8 @@ pub struct Message {
 pub enum Weight {
     Note,
     Warning,
-    /// A name means another program than usual.
-    Substitution,
+    /// The user may get another program than they expect, so `--quiet` does not hide this.
+    Risk,
     /// The output of this action may be the wrong one.
     Doubt(ActionId),
 }
@@ -31,6 +31,10 @@ fn note(text: impl Into<String>) -> Message {
 
 fn warning(text: impl Into<String>) -> Message {
     Message { weight: Weight::Warning, text: text.into() }
+}
+
+fn risk(text: String) -> Message {
+    Message { weight: Weight::Risk, text }
 }
 
 fn dispute(action: &ActionId, fact: &str) -> Message {
@@ -54,7 +58,7 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
             note(format!("using `{attribute}` from `{}`", file.display()))
         }
         Notice::ShadowsSet { attribute, file } => Message {
-            weight: Weight::Substitution,
+            weight: Weight::Risk,
             text: format!(
                 "using `{attribute}` from `{}`; for the built-in `{attribute}`, add `--builtin`",
                 file.display()
@@ -114,12 +118,12 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::CheatInQuorum { name, voters } => {
             let subject =
                 if **name == Name::unknown() { "this output".into() } else { format!("`{name}`") };
-            warning(format!(
+            risk(format!(
                 "{subject} has a quorum only with {}, whose earlier votes this machine has proved wrong; run `assize audit list`",
                 packages::builders(voters.iter().copied())
             ))
         }
-        Notice::FaultyProgram(fault) => warning(packages::warning(fault)),
+        Notice::FaultyProgram(fault) => risk(packages::warning(fault)),
         Notice::DissentUnknown(cause) => warning(format!("cannot look for dissent: {cause}")),
         Notice::SearchingSet => {
             note("evaluating the group's packages to find names; later commands are faster")

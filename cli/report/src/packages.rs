@@ -89,7 +89,7 @@ pub fn fault(Fault { command, kind, dissenters, .. }: &Fault) -> String {
             builders(dissenters)
         ),
         FaultKind::Disputed => {
-            format!("`{command}` is disputed: there is a dissent from {}", builders(dissenters))
+            format!("`{command}` is disputed: {} got other outputs", builders(dissenters))
         }
         FaultKind::Unaccepted => {
             format!(

@@ -21,7 +21,7 @@ use crate::{
 /// Returns the faults of the pinned and installed programs, after asking the group.
 pub fn all_faults(call: &Call) -> Result<Vec<Fault>> {
     let programs = listings::programs(call)?;
-    if programs.is_empty() {
+    if are_beyond_votes(call, &programs)? {
         return Ok(Vec::new());
     }
     let call = &call.unattended();
@@ -47,8 +47,17 @@ pub fn warn_of_commands(call: &Call, name: Option<&str>) {
     warn(call, programs.filter(|listing| name.is_none_or(|name| listing.name == name)));
 }
 
+/// Returns `true` if no vote has led to these programs, and none can dispute them. A user without
+/// builders then need not wait for the store.
+fn are_beyond_votes(call: &Call, programs: &[Listing]) -> Result<bool> {
+    let is_local =
+        |program| Trail::read(call.machine.home(), program).is_some_and(|trail| trail.is_local);
+    let are_local = programs.iter().filter_map(Listing::program).all(is_local);
+    Ok(programs.is_empty() || (are_local && call.attesters()?.is_empty()))
+}
+
 fn faults(call: &Call, programs: Vec<Listing>) -> Result<Vec<Fault>> {
-    if programs.is_empty() {
+    if are_beyond_votes(call, &programs)? {
         return Ok(Vec::new());
     }
     let store = call.machine.store()?;
