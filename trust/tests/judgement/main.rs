@@ -2,6 +2,7 @@
 //!
 //! * [`counting`]: regression tests for vote-counting bugs found in other systems.
 //! * [`chains`]: keys with successors, and names with the same successor.
+//! * [`groups`]: changes of the members, and the agreed rule.
 //! * [`policies`]: the policy language.
 //! * [`manual`]: the examples in `docs/policy.md`.
 //! * [`resolution`]: whole derivation graphs.
@@ -12,6 +13,7 @@ mod chains;
 mod coalitions;
 mod counting;
 mod disputes;
+mod groups;
 mod manual;
 mod oracle;
 mod policies;
