@@ -43,12 +43,15 @@ pub(crate) fn passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
 /// Reads the passphrase of an admin's key. It never comes from [`PASSPHRASE_FILE`], which a node
 /// can read too.
 pub(crate) fn admin_passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
+    static KNOWN: Mutex<Option<Vec<u8>>> = Mutex::new(None);
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = &*known {
+        return Ok(known.clone());
+    }
+
     let prompt = if is_new { "new passphrase: " } else { "passphrase of the admin's key: " };
-    ask(
-        prompt,
-        is_new,
-        "run the command at a terminal, or add the store's `keys/admin` to ssh-agent",
-    )
+    let hint = "run the command at a terminal, or add the store's `keys/admin` to ssh-agent";
+    Ok(known.insert(ask(prompt, is_new, hint)?).clone())
 }
 
 fn ask(prompt: &str, is_new: bool, hint: &str) -> Result<Vec<u8>, CliError> {

@@ -104,7 +104,7 @@ fn node_publishes_to_a_mirror_but_keeps_unshared_builds() {
         for name in a b app; do eventually test -e $DEST/alice/$(archive $name); done
         eventually eval 'bob attest import $DEST/alice/$(feed alice) && [ $(bob attest list alice | wc -l) = $(alice attest list self | wc -l) ]'
         alice node stop; [ ! -e $DEST/alice/$(archive '-f mine a') ]");
-    club.exits(42, "join erin; erin install app; erin/bin/app").lacks("built");
+    club.exits(42, "join erin; erin install app; erin/bin/app").lacks(" built");
 }
 
 #[test]

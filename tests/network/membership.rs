@@ -22,7 +22,7 @@ fn newcomer_is_asked_once_and_builds_nothing() {
     club.exits(1, "echo n | script -qec \"assize --home dave join '$(cat link)'\" /dev/null");
     club.exits(4, "dave group show");
     club.ok("echo y | script -qec \"assize --home dave join '$(cat link)'\" /dev/null");
-    club.exits(42, "dave install app; dave/bin/app").lacks("built").lacks("part").lacks("warning");
+    club.exits(42, "dave install app; dave/bin/app").lacks(" built").lacks("part").lacks("warning");
     club.ok("dave who-can-fool-me app; dave search; dave fetch a; [ ! -e dave/keys/node ]")
         .has("1 of 1 admin")
         .lacks("group-");

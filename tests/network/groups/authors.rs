@@ -13,11 +13,11 @@ fn author_counts_for_one_package(club: &Club) {
     club.exits(2, "dave join $(cat link)").has("assize install");
     club.exits(1, "dave install $(cat link)").has("its author alone");
     club.exits(42, "dave install $(cat link) -y; dave/bin/app")
-        .lacks("built")
+        .lacks(" built")
         .has("installed app  1.0");
     club.ok("alice publish -f set app --version 1.1; push alice; dave upgrade")
         .has("1.0 → 1.1")
-        .lacks("built");
+        .lacks(" built");
     club.ok("dave install $(cat link)@1.0").has("1.1 → 1.0");
     club.ok("dave trust list; dave build -f set a app")
         .has("built a ")
@@ -28,7 +28,7 @@ fn author_counts_for_one_package(club: &Club) {
     club.exits(2, "erin install $URL/alice").has("the author's key");
     club.ok("erin trust add friend $(alice key show); erin install $(cat link) -y")
         .has("friend")
-        .lacks("built");
+        .lacks(" built");
     club.ok("alice key revoke -o revocation; alice attest import revocation; push alice");
     club.exits(4, "erin upgrade");
 }

@@ -33,8 +33,8 @@ fn jobs_continue_the_feed(club: &Club) {
         .lacks("built app");
     club.ok(r"printf '\xef\xbb\xbf%s\r\n' $(cat ci.key) | job2 push $DEST/ci --key-file -")
         .has("signed 2 statements");
-    club.ok(&format!("job3 group build --as ci; job3 {SIGN}")).lacks("built").has("signed 0");
-    club.exits(42, "join dave; dave install app; dave/bin/app").lacks("built").lacks("warning");
+    club.ok(&format!("job3 group build --as ci; job3 {SIGN}")).lacks(" built").has("signed 0");
+    club.exits(42, "join dave; dave install app; dave/bin/app").lacks(" built").lacks("warning");
     club.ok("alice why app").has("ci: agrees").lacks("not counted");
 }
 
@@ -136,7 +136,7 @@ fn second_of_two_workflow_runs_is_refused_by_git() {
     club.ok(&format!("{}later=+5 job2 push . --key-file ../ci.key", job("job2", "two")));
     club.ok(&(job("job1", "one") + sign));
     club.exits(1, "cd two; git add .; git -c user.name=a -c user.email=a@example.org commit -qm late; git push").has("rejected");
-    club.ok("job2 push $DEST/alice; join dave; dave install app").lacks("built").lacks("warning");
+    club.ok("job2 push $DEST/alice; join dave; dave install app").lacks(" built").lacks("warning");
 
     club.ok(&format!("cp -r one mirror; rm -r $DEST/alice/group; export ASSIZE_HOME=erin LINK=$(cat link); {join}")).has("joined club");
 

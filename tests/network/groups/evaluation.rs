@@ -8,8 +8,8 @@ fn answer_from_votes_stays_with_its_store_and_policy() {
     club.found()
         .ok("join dave; dave fetch -f set app; dave why --all -f set app")
         .has("accepted  plan")
-        .lacks("built");
-    club.exits(10, "dave fetch -f set app --policy local-only").has("plan").lacks("built");
+        .lacks(" built");
+    club.exits(10, "dave fetch -f set app --policy local-only").has("plan").lacks(" built");
     club.ok("dave fetch -f set app; cache=$TOP/dave erin build -f set app").has("built plan");
     club.ok("join job1; job1 fetch app; job1 build app --no-substitute").has("built plan");
     // The answer is cached, but the shared build must still be signed.

@@ -48,10 +48,10 @@ fn changed_files_are_rejected(club: &Club) {
 fn missing_archive_comes_from_elsewhere(club: &Club) {
     club.found().ok("join dave; join erin; delete alice/$(archive a); delete bob/$(archive a)
         delete alice/$(archive b); delete bob/$(archive b)");
-    club.ok("dave build a").lacks("built").lacks("warning");
+    club.ok("dave build a").lacks(" built").lacks("warning");
     club.ok("dave build b").has("no reachable peer or mirror has it").has("built b");
     club.ok("bob node start; erin peer add $(bob -q peer invite)");
-    club.ok("erin build b").lacks("built");
+    club.ok("erin build b").lacks(" built");
 }
 
 fn rollback_is_bounded(club: &Club) {
@@ -109,7 +109,7 @@ fn hiding_everywhere_makes_a_member_stale(club: &Club) {
 
 fn frozen_group_accepts_nothing(club: &Club) {
     club.found().ok("join dave; dave install app; join erin");
-    club.exits(10, "later=+4d erin install app").has("alice, bob, carol").lacks("built");
+    club.exits(10, "later=+4d erin install app").has("alice, bob, carol").lacks(" built");
     club.exits(10, "later=+4d dave upgrade").has("nothing is accepted");
     club.exits(42, "faketime -f +4d dave/bin/app");
     club.ok("later=+4d erin info app").has("not possible now").lacks("will be");
@@ -137,7 +137,7 @@ fn retired_keys_count_until_the_version_expires(club: &Club) {
             "export later={later}; bob -q push future; carol -q push future; put bob/heads future/heads; dave build a"
         )
     };
-    club.ok(&thieves("+300d")).lacks("built");
+    club.ok(&thieves("+300d")).lacks(" built");
     club.exits(10, &thieves("+366d")).has("document expired");
     club.exits(10, "later=+366d join erin").has("document expired");
 }

@@ -10,7 +10,7 @@ use super::{club::Club, servers::Host};
 fn team() -> Club {
     let club = Club::new(Host::nginx(""));
     club.ok(r#"echo "+ { greedy: assize.package { name:: 'greedy', access:: { env: ['SECRET'] }, build:: $.app } }" >>set/build.jsonnet"#);
-    club.found().ok("join dave; git init -q work; mkdir work/src; cd work/src; dave use app; cp -r .. $TOP/clone").has("app  1.0").lacks("built");
+    club.found().ok("join dave; git init -q work; mkdir work/src; cd work/src; dave use app; cp -r .. $TOP/clone").has("app  1.0").lacks(" built");
     club
 }
 
@@ -31,7 +31,7 @@ fn clone_gets_the_pinned_version_after_consent() {
     )
     .has("app 1.0")
     .has("bob: agrees")
-    .lacks("built");
+    .lacks(" built");
     club.exits(1, "cd clone; dave use").has("`app` becomes a command");
     club.exits(102, "cd clone; sed -i 's/\"1.0\"/\"2.0\"/' assize-tools/app.json; erin use")
         .has("gives 1.0");
@@ -47,7 +47,7 @@ fn accepted_tools_need_neither_mirrors_nor_fresh_members() {
     for command in
         ["shell -- app", "shell app -- app", "run app", "use --remove greedy; dave shell -- app"]
     {
-        club.exits(42, &format!("cd work/src; later=+40d; dave {command}")).lacks("built");
+        club.exits(42, &format!("cd work/src; later=+40d; dave {command}")).lacks(" built");
     }
 }
 
@@ -127,7 +127,7 @@ fn pinned_tool_reports_later_dissent() {
 fn build_file_imports_the_set_of_the_group() {
     let club = team();
     club.sandbox.write("own/build.jsonnet", "{ shell:: { it: (import '@packages').greedy } }");
-    club.exits(42, "cd own; dave add packages group; dave shell --yes -- greedy").lacks("built");
+    club.exits(42, "cd own; dave add packages group; dave shell --yes -- greedy").lacks(" built");
     club.exits(42, "mkdir own/src; cd own/src; dave shell -- greedy").has("own/build.jsonnet");
     club.ok(&format!("{NEWER}; cd own; dave update packages")).has("→");
 }

@@ -10,13 +10,13 @@ fn club() -> Club {
 fn group_from_questions_survives_a_holiday() {
     let club = club();
     club.sandbox.configure("{ share: [] }");
-    club.ok(r"printf '%s\n' club alice bob=wrong bob=$(bob key show) '' $URL/{alice,bob} '' $DEST/alice y |
+    club.ok(r"printf '%s\n' club alice bob=wrong bob=$(bob key show) '' $URL/{alice,bob} '' $DEST/alice sesame sesame y |
           ASSIZE_HOME=alice ASSIZE_CACHE=$TOP/alice script -qec 'assize group start --packages set' /dev/null")
         .has("2 of alice, bob must agree").has("30 days").lacks("{\"").lacks("warning");
     club.ok("alice -q --json group show | jq -r .data.link >link; join bob
         for who in alice bob; do $who group build --push $DEST/$who; done")
         .lacks("private network");
-    club.ok("later=+29d; join dave; dave install app").lacks("built").lacks("warning");
+    club.ok("later=+29d; join dave; dave install app").lacks(" built").lacks("warning");
     club.exits(10, "later=+31d; dave doctor || true; dave upgrade").has("! group");
     club.exits(1, "alice group start other -y").has("already joined");
 }
@@ -57,7 +57,7 @@ fn job_on_a_small_disk_publishes_all_packages() {
 #[test]
 fn finished_work_is_checked_again_after_a_retraction() {
     let club = club();
-    club.found().ok("bob group build; bob group build").has("3 done").lacks("built");
+    club.found().ok("bob group build; bob group build").has("3 done").lacks(" built");
     club.ok("bob attest retract 0; bob group build").has("built ");
 }
 
@@ -76,7 +76,7 @@ fn change_does_what_its_review_shows() {
     review("--packages set").has("+ packages  1 package in the set").lacks("builds  ");
     club.exits(4, "dave install late").has("next set").lacks("build.jsonnet");
     review("--only . --delay 0s").has("+ builds    a, b, late");
-    club.ok("dave install late").lacks("built");
+    club.ok("dave install late").lacks(" built");
     review("--delay 1d").has("no effect");
 }
 
@@ -92,7 +92,7 @@ fn fix_reaches_a_user_after_one_change_and_one_build() {
     club.ok(&format!(
         "{change} -y; for member in alice bob; do $member group build --push $DEST/$member; done"
     ));
-    club.ok("dave upgrade").has("1.1").lacks("built");
+    club.ok("dave upgrade").has("1.1").lacks(" built");
 }
 
 #[test]

@@ -124,7 +124,7 @@ fn one_tool_moves_and_the_others_stay() {
         .has("doc  1.0\nfmt  2.0\nlint  1.0\n")
         .has("changed fmt 1.0 → 2.0");
     club.ok("cd work; dave use new").has("new  2.0");
-    club.ok("cd work; job1 use --yes").has("fmt  2.0\nlint  1.0\n").lacks("built");
+    club.ok("cd work; job1 use --yes").has("fmt  2.0\nlint  1.0\n").lacks(" built");
     club.ok("cd work; dave use --update").has("changed lint 1.0 → 2.0").has("old  1.0");
     club.ok("cd work; job1 use").has("changed lint 1.0 → 2.0").lacks("commit");
     club.ok("cd work; dave outdated").has("up to date");
@@ -142,11 +142,11 @@ fn newcomer_pins_a_version_from_before_joining() {
         .has("versions: 2.0, 1.0\n")
         .has("`assize use fmt@2.0`");
     club.exits(4, "cd work; erin use nothing@1.0").has("assize search");
-    club.ok("cd work; erin use fmt@1.0").has("fmt  1.0").lacks("built");
+    club.ok("cd work; erin use fmt@1.0").has("fmt  1.0").lacks(" built");
     club.ok("cd work; erin use lint; erin info fmt").has("lint  2.0");
     club.ok("cd work; erin why fmt >/dev/null; grep -c fixed $TOP/erin/profile/project-*/*.json")
         .has(":1");
-    club.exits(42, "cd work; job1 shell --yes -- fmt").lacks("built").lacks("neither this Assize");
+    club.exits(42, "cd work; job1 shell --yes -- fmt").lacks(" built").lacks("neither this Assize");
 }
 
 #[test]

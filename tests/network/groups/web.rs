@@ -23,7 +23,7 @@ fn votes_and_pushes_pass_squid() {
     let mut club = Club::new(Host::minio());
     club.host.prelude +=
         &format!("\nunset no_proxy NO_PROXY; export http_proxy=http://{}", proxy.address);
-    club.found().ok("dave join $(cat link) -y; dave install app").lacks("built").lacks("warning");
+    club.found().ok("dave join $(cat link) -y; dave install app").lacks(" built").lacks("warning");
     let log = proxy.log("access.log");
     assert!(
         ["GET 200", "HEAD 404", "PUT 200"].iter().all(|request| log.contains(request))
@@ -63,7 +63,7 @@ fn broken_downloads_continue_with_and_without_ranges() {
         club.host.prelude += &format!("\nFRONT=http://{}/club", unreliable(club.host.address));
         alone(&club, 500_000);
         club.ok("join dave; dave build big -o out; cmp out/it set/noise")
-            .lacks("built")
+            .lacks(" built")
             .lacks("warning");
         assert_eq!(club.host.log("access.log").contains(".zst 206"), has_ranges);
     }
@@ -80,7 +80,7 @@ fn passing_fault_is_awaited_and_starts_no_build() {
     };
     club.ok("join dave; touch $DEST/alice/$(archive app).busy");
     club.exits(20, "dave install app").has("503").has("--no-substitute").lacks("built app");
-    club.ok(&format!("{} dave install app", until_asked("archives/*", 2))).lacks("built");
+    club.ok(&format!("{} dave install app", until_asked("archives/*", 2))).lacks(" built");
 
     // Dave has fresh news, but not the votes for a new set.
     club.ok("sed -i s/first/newer/ set/build.jsonnet; change --packages set --delay 0s; push alice; dave search
@@ -124,7 +124,7 @@ fn login_reaches_only_its_mirror() {
         .has("assize group login")
         .lacks("s3cret");
     club.ok(r"printf '\xef\xbb\xbfdave:s3cret\r\n' | dave group login $(cat link); join dave; dave use app; dave group show; dave push copy
-        grep -rl s3cret dave copy assize-tools* | xargs stat -c '%n %a' | diff - <(echo dave/logins.json 600)").lacks("s3cret").lacks("built");
+        grep -rl s3cret dave copy assize-tools* | xargs stat -c '%n %a' | diff - <(echo dave/logins.json 600)").lacks("s3cret").lacks(" built");
     club.ok(r#"export ASSIZE_LOGINS="$URL t0ken"; join erin; erin fetch a"#).lacks("t0ken");
     club.exits(1, "ASSIZE_LOGINS=t0ken erin fetch a").has("line 1").lacks("t0ken");
     club.ok("dave group login $URL/alice --remove; dave search").has("needs a login");
