@@ -107,7 +107,10 @@ fn guide_for_a_group_of_one_works() {
     let club = Club::new(Host::nginx(""));
     let text = fs::read_to_string(repository().join("docs/guides/start-group.md")).unwrap();
     let address = reserve_address();
-    let recipe = manual::blocks(&text, "sh")[0]
+    let recipe = manual::blocks(&text, "sh")
+        .into_iter()
+        .find(|block| block.contains("8000"))
+        .unwrap()
         .replace("lua", "numbers")
         .replace("8000", &address.port().to_string())
         .replace("127.0.0.1", &address.ip().to_string());

@@ -156,6 +156,20 @@ fn approval_follows_a_rotation_and_ends_with_a_revocation() {
 }
 
 #[test]
+fn rule_consists_of_the_keys_and_the_policy() {
+    let first = version(None, "a, b");
+    let is_same_after = |change: fn(&mut Terms)| {
+        let mut terms = first.next_terms();
+        change(&mut terms);
+        Document::draft(&terms, None).unwrap().has_same_rule(&first)
+    };
+
+    assert!(is_same_after(|terms| terms.roster["attesters"]["b"]["note"] = json!("in Oslo")));
+    assert!(!is_same_after(|terms| terms.roster["attesters"]["b"]["key"] = json!(key("x"))));
+    assert!(!is_same_after(|terms| terms.policy["rule"]["atLeast"] = json!(1)));
+}
+
+#[test]
 fn chain_knows_its_earlier_rules_and_members() {
     let chain = chain(&["a, b, c", "a, b", "a, x", "a, x"]);
     let [first, second, third, _] = chain.versions() else { panic!("four versions") };
