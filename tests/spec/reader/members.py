@@ -6,9 +6,10 @@ from typing import Any
 from encoding import base32, id_text
 from groups import sections, version
 from hashes import derive
-from mirrors import statements, unpack
+from mirrors import items, unpack
 from misreadings import misread
 from policies import Policy, Roster, met
+from statements import Statement
 
 NODE = bytes([3]) * 32
 
@@ -19,7 +20,7 @@ def node_tag(first: bytes, node: bytes) -> str:
 
 def releases(known: bytes, name: str) -> list[tuple[bytes, str, str]]:
     """Returns the signer, the version and the description of the releases with a name that are not retracted."""
-    entries = list(statements(known))
+    entries = [Statement(item[1]) for item in items(known) if item[0] == "statement"]
     ranges = [(entry.attester, *entry.body[1:]) for entry in entries if entry.body[0] == "retract"]
     return [
         (entry.attester, entry.body[2], entry.body[3])

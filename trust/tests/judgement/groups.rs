@@ -81,10 +81,13 @@ fn agreed_number(chain: &Chain, approvals: &str, evidence: &[Evidence]) -> u64 {
     chain.last_agreed(&chain.versions()[0], &approvals, &statuses, 0).terms().number
 }
 
+fn compile(case: &Case) -> Policy {
+    Policy::compile(&case.policy, &case.roster, NOW).unwrap()
+}
+
 /// Returns the policy of a case, for a user who has agreed to a majority of other members.
 fn policy_with_agreed(case: &Case, members: &str) -> Policy {
     let earlier = Case::new(members, majority(members), "");
-    let compile = |case: &Case| Policy::compile(&case.policy, &case.roster, NOW).unwrap();
     compile(case).with_agreed(compile(&earlier), &earlier.voters(), &case.voters())
 }
 
@@ -105,6 +108,18 @@ fn output_needs_both_rules() {
         assert_eq!(outcome_text(&verdict), expected, "{members}: {claims}");
         assert_eq!(decide(&case.claims(), &part), verdict.outcome);
     }
+}
+
+#[test]
+fn override_of_the_agreed_rule_still_applies() {
+    let overrides = json!([{ "package": "lua", "rule": { "atLeast": 2, "of": ["a", "b"] } }]);
+    let earlier = Case::new("a, b", json!({ "rule": "a", "overrides": overrides }), "");
+    let case = Case::new("a, b", json!({ "rule": "a" }), "a:1");
+    let policy = compile(&case).with_agreed(compile(&earlier), &earlier.voters(), &case.voters());
+
+    let outcome =
+        |package| outcome_text(&judge(&case.claims(), &policy.for_package(&name(package))));
+    assert_eq!(["lua", "jq"].map(outcome), ["pending", "accepted 1"]);
 }
 
 #[test]
