@@ -22,6 +22,7 @@ use crate::{
     failed,
     journal::{newer, recover},
     lock::{Access, FileLock},
+    stock::Stock,
 };
 
 /// Minimum age at which logs and temporary files are removed. Newer ones may belong to a running
@@ -56,8 +57,8 @@ impl Store {
 }
 
 impl Store {
-    /// Removes archives that are not pinned, installed or in [`GcOptions::keep`]. Also removes
-    /// unused logs and temporary files.
+    /// Removes archives that are not pinned, installed, kept for the store's group or in
+    /// [`GcOptions::keep`]. Also removes unused logs and temporary files.
     ///
     /// Archives that are added during garbage collection are kept. A removed archive remains
     /// readable by processes that have it open.
@@ -134,7 +135,8 @@ impl Store {
     }
 
     /// Returns the archives that are pinned or installed.
-    pub(crate) fn roots(&self) -> Result<BTreeSet<NarHash>, LookupError> {
+    #[doc(hidden)]
+    pub fn roots(&self) -> Result<BTreeSet<NarHash>, LookupError> {
         let mut roots = crate::roots::protected(&self.home.root)?;
         // A full disk makes the index of a running node fail.
         let pins = self.pins().or_else(|error| self.pins_in_journal()?.ok_or(error))?;
@@ -159,6 +161,7 @@ impl Store {
     fn sweep(&self, options: &GcOptions, start: SystemTime) -> Result<GcReport, LookupError> {
         let mut keep = self.roots()?;
         keep.extend(&options.keep);
+        keep.extend(Stock::new(&self.home.root).spared()?);
         let mut report = GcReport::default();
         let mut unwanted = Vec::new();
         let (nars, _) = self.nars_here()?;
@@ -224,6 +227,7 @@ impl Store {
             Err(e) if platform::files::is_busy(&e) => return Ok(false),
             other => other.context("remove", &path)?,
         }
+        Stock::new(&self.home.root).forget_step(hash);
         Ok(true)
     }
 

@@ -75,6 +75,8 @@ mod serve;
 pub mod shared;
 mod signed_heads;
 pub mod socket;
+#[doc(hidden)]
+pub mod stock;
 mod unpack;
 mod usage;
 mod verify;

@@ -72,6 +72,18 @@ impl Store {
         Ok(notices)
     }
 
+    /// Hashes an archive, and moves it to the quarantine if it is damaged. It then counts as missing,
+    /// so it can be downloaded or built again. Returns `true` if it was moved.
+    #[doc(hidden)]
+    pub fn quarantine_if_damaged(&self, nar: &NarHash) -> Result<bool, DiskError> {
+        let path = self.nar_path(nar);
+        match check_archive(nar, &path, &mut vec![0; HASH_BYTES]) {
+            Ok(()) => Ok(false),
+            Err(NarFault::Disk(error)) => Err(error),
+            Err(_) => disk::quarantine(&path, &self.home.quarantine).map(|_| true),
+        }
+    }
+
     fn verify_nars(
         &self,
         repair: bool,
