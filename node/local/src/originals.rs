@@ -15,10 +15,10 @@ use store::{Archive, Assembly, PackError};
 
 use crate::cache::{Cache, set_used};
 
-/// An open archive, with the path of its file.
+/// The file of an archive, with its content while that is mapped.
 struct Original {
     file: PathBuf,
-    archive: Arc<Archive>,
+    archive: Option<Arc<Archive>>,
 }
 
 /// Returns the original of each tree that this process uses. Callers know only a path.
@@ -51,6 +51,9 @@ pub(crate) fn keep(
                 .and(Err(io::Error::other(format!("`{}` has changed", tree.display()))));
         }
     }
+
+    // A node meets a new package set each week, and would keep all of them in its memory.
+    known().values_mut().for_each(|original| original.archive = None);
     [tree.into(), tree.real()?].into_iter().try_for_each(|tree| open((tree, file.clone())))
 }
 
@@ -61,17 +64,25 @@ pub fn find(path: &Path) -> Option<(PathBuf, PathBuf)> {
 
 pub fn open((tree, file): (PathBuf, PathBuf)) -> io::Result<()> {
     let archive = Archive::open(&file).map_err(io::Error::other)?;
-    known().insert(tree, Original { file, archive: archive.into() });
+    known().insert(tree, Original { file, archive: Some(archive.into()) });
     Ok(())
 }
 
 /// Like [`store::pack`], but reads no unpacked tree.
 pub fn pack(path: &Path, exclude: &[Glob], to: impl Write) -> Result<(), PackError> {
-    let inside =
-        |tree| Some((path.strip_prefix(tree).ok()?, known().get::<Path>(tree)?.archive.clone()));
-    let Some((inside, archive)) = path.ancestors().find_map(inside) else {
+    let Some((tree, file)) = find(path) else {
         return store::pack(path, exclude, to).map(drop);
     };
+    let inside = path.strip_prefix(&tree).expect("the tree is an ancestor");
+    let archive = match &mut known().get_mut(&tree).expect("no tree is forgotten").archive {
+        Some(mapped) => mapped.clone(),
+        unmapped => {
+            let opened =
+                Archive::open(&file).map_err(|error| PackError::Sink(io::Error::other(error)))?;
+            unmapped.insert(opened.into()).clone()
+        }
+    };
+
     let part = Assembly::part(&archive, with_slashes(inside).as_os_str().as_encoded_bytes());
     let part = part.ok_or_else(|| io::Error::other("the path is not in the archive of its tree"));
     part.and_then(|part| part.write(exclude, to)).map(drop).map_err(PackError::Sink)
@@ -96,6 +107,8 @@ mod tests {
         fs::remove_dir_all(cache.originals()).unwrap();
         assert!(Tree::find(&cache, &tree.archive.nar).is_some());
         fs::write(tree.path.join("a/.DS_Store"), "").unwrap();
+        // Another tree takes its place in the memory.
+        Tree::copy(&cache, &from.join("a"), &[]).unwrap();
         assert_eq!(source::hash(&tree.path.join("a"), &exclude), Ok(expected));
         assert!(Tree::find(&cache, &tree.archive.nar).is_none());
     }

@@ -7,6 +7,8 @@
 pub mod acl;
 pub mod confine;
 pub mod files;
+#[doc(hidden)]
+pub mod heap;
 pub mod host;
 pub mod locks;
 mod names;

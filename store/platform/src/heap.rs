@@ -1,0 +1,12 @@
+//! Tunes the allocator of a process that runs for months.
+#![allow(unsafe_code)]
+
+/// Lets all threads share two heaps. glibc otherwise makes eight for each core, and each of them
+/// grows to the peak of the threads that have ever used it.
+pub fn share_between_threads() {
+    // SAFETY: The call takes no pointer, and glibc locks the allocator while it changes the limit.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    unsafe {
+        nix::libc::mallopt(nix::libc::M_ARENA_MAX, 2);
+    }
+}
