@@ -8,6 +8,7 @@
 pub mod admission;
 #[doc(hidden)]
 pub mod approvals;
+mod branches;
 mod chain;
 mod document;
 mod statements;

@@ -23,6 +23,8 @@ pub struct Agreement {
     agreed: Acknowledgement,
     /// The version that the user has last chosen with a command. A member publishes its approval.
     chosen: Option<Acknowledgement>,
+    /// The version of the user's link. A node also gets the versions before it.
+    linked: Option<Acknowledgement>,
 }
 
 impl Agreement {
@@ -37,19 +39,25 @@ impl Agreement {
     }
 
     fn implied(chain: &Chain) -> Self {
-        Self { agreed: chain.current().acknowledgement(), chosen: None }
+        Self { agreed: chain.current().acknowledgement(), chosen: None, linked: None }
     }
 
     /// Begins with the first version of a chain, which is the link's, for a store that is about to join its group.
     pub fn begin(home: &Path, chain: &Chain) -> io::Result<()> {
         let version = chain.versions()[0].acknowledgement();
-        let first = Self { agreed: version, chosen: (version.number > 1).then_some(version) };
+        let first = Self {
+            agreed: version,
+            chosen: (version.number > 1).then_some(version),
+            linked: Some(version),
+        };
         Records(Self::path(home)).change(|all| *all = [(record(chain), first)].into())
     }
 
     /// Stores the present agreement. This must come before the chain grows.
     pub fn keep(home: &Path, chain: &Chain) -> io::Result<()> {
-        Self::change(home, chain, |_| {})
+        Self::change(home, chain, |known| {
+            _ = known.linked.get_or_insert(chain.versions()[0].acknowledgement())
+        })
     }
 
     /// Moves on to a version that a quorum has approved.
@@ -57,6 +65,11 @@ impl Agreement {
         Self::change(home, chain, |known| {
             known.agreed = known.agreed.max(version.acknowledgement())
         })
+    }
+
+    /// Moves to a version on another branch of a split group, whatever its number.
+    pub fn switch(home: &Path, chain: &Chain, version: &Document) -> io::Result<()> {
+        Self::change(home, chain, |known| known.agreed = version.acknowledgement())
     }
 
     /// Moves on to a version that the user has chosen, unless a later one is agreed.
@@ -80,7 +93,10 @@ impl Agreement {
     /// Returns the agreed version. If only one of the two files was restored from a backup, the chain
     /// may lack it. The link's version is then the safe choice.
     pub fn agreed<'c>(&self, chain: &'c Chain) -> &'c Document {
-        chain.find(&self.agreed).unwrap_or(&chain.versions()[0])
+        chain
+            .find(&self.agreed)
+            .or_else(|| chain.find(&self.linked?))
+            .unwrap_or(&chain.versions()[0])
     }
 
     /// Returns the agreed version if the current one has another rule.

@@ -7,6 +7,7 @@ use std::{
 };
 
 use local::document;
+use platform::files::{ChangeStamp, change_stamp};
 use protocol::format::Format;
 use serde::{Deserialize, Serialize};
 use trust::{
@@ -60,6 +61,13 @@ struct Stored {
     documents: Vec<String>,
 }
 
+/// The content of a file, which is valid while the file has this stamp.
+struct Parsed {
+    path: PathBuf,
+    stamp: ChangeStamp,
+    membership: Membership,
+}
+
 #[derive(Debug, Clone)]
 pub struct GroupFile {
     path: PathBuf,
@@ -75,18 +83,27 @@ impl GroupFile {
     }
 
     pub fn read(&self) -> Result<Option<Membership>, TrustStateError> {
-        // A command reads the file many times, and parsing verifies every signature.
-        static LAST: Mutex<Option<(String, Membership)>> = Mutex::new(None);
+        // A node reads the file all the time, and parsing verifies every signature.
+        static LAST: Mutex<Option<Parsed>> = Mutex::new(None);
         let failed = |error| self.failed("read", error);
+        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+        let stamp = change_stamp(&self.path).ok();
+        if let Some(known) =
+            last.as_ref().filter(|known| known.path == self.path && Some(known.stamp) == stamp)
+        {
+            return Ok(Some(known.membership.clone()));
+        }
+
         let Some(text) = document::read(&self.path, FILE_BYTES_MAX).map_err(failed)? else {
             return Ok(None);
         };
-        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.as_ref().is_none_or(|(known, _)| *known != text) {
-            let membership = parse(&text).map_err(failed)?;
-            *last = Some((text, membership));
-        }
-        Ok(last.as_ref().map(|(_, membership)| membership.clone()))
+        let membership = parse(&text).map_err(failed)?;
+        *last = stamp.map(|stamp| Parsed {
+            path: self.path.clone(),
+            stamp,
+            membership: membership.clone(),
+        });
+        Ok(Some(membership))
     }
 
     /// Updates the file atomically. Only one process at a time can do so.

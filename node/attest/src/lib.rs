@@ -34,7 +34,7 @@ use protocol::{
     id::ActionId,
     key::{AttesterKey, Verifier},
     name::Name,
-    statement::{Attestation, Body, Platform, SignError, Signed},
+    statement::{Attestation, Body, Failure, FailureKind, Platform, SignError, Signed},
 };
 use store::{AppendSignedError, LookupError, Realisation, Store};
 use trust::key_status::{Invalidation, KeyStatus, KeyStatuses};
@@ -89,6 +89,25 @@ impl Attester {
             Keys::new(store.home()).use_openssh_form()?;
         }
         Ok(store.append_signed(&self.key, now(), [body])?.remove(0))
+    }
+
+    /// Signs that an action fails, unless this key has already signed the same.
+    #[doc(hidden)]
+    pub fn sign_failure(
+        &self,
+        store: &Arc<Store>,
+        action: ActionId,
+        step: u32,
+        kind: FailureKind,
+    ) -> Result<Option<Signed>, AttestError> {
+        let body = Body::Failed(Failure { action, step, kind, platform: platform() });
+        let is_same = |signed: &Signed| {
+            signed.statement().attester == self.public() && signed.statement().body == body
+        };
+        if store.claims(&action)?.iter().any(is_same) {
+            return Ok(None);
+        }
+        self.append(store, body).map(Some)
     }
 
     /// Signs the head of the feed, unless the feed already has a recent timestamp.

@@ -63,9 +63,22 @@ pub fn archives_or_parts(
 }
 
 pub fn documents(to: &Destination, chain: &Chain) -> Result<(), PushError> {
+    // The mirror may be on a branch that the admins have ended, which only its last version shows.
+    let mut has_ended = false;
+    for document in chain.versions().iter().rev() {
+        if let Some(file) = to.read(&document_path(document.terms().number))? {
+            has_ended = Document::parse(&file)
+                .is_ok_and(|last| last.id() != document.id() && chain.outranks(&last));
+            break;
+        }
+    }
+
     chain.versions().iter().try_for_each(|document| {
         let path = document_path(document.terms().number);
         to.change(&path, |old| match old.map(Document::parse) {
+            Some(Ok(old)) if old.id() != document.id() && has_ended => {
+                Ok((document.to_string().into_bytes(), ()))
+            }
             Some(Ok(old)) if old.id() != document.id() => Err(PushError::OtherGroup(path.clone())),
             Some(Err(error)) => Err(PushError::Damaged(path.clone(), error.into())),
             // A copy from a link may lack the signatures of the previous admins.

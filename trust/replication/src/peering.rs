@@ -37,8 +37,11 @@ const UNUSED_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time after which a dial without a result counts as failed.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Time for which a command waits for its group's nodes once it has another peer.
+/// Time for which a command waits for its group's nodes once one of them has connected.
 const LISTED_GRACE: Duration = Duration::from_secs(1);
+
+/// The same time while the command has only other peers, which may lack the group's news.
+const FIRST_LISTED_GRACE: Duration = Duration::from_secs(5);
 
 /// Minimum duration of a connection after which the peer is dialled again without a pause.
 const LASTING: Duration = Duration::from_mins(10);
@@ -270,10 +273,16 @@ impl<N: Copy + Ord + Hash> Peering<N> {
     /// Returns `true` if a command need not wait for any further node to connect.
     pub fn is_settled(&self, now: Time) -> bool {
         let first_peer = self.peers.values().map(|peer| peer.since).min();
+        let listed =
+            self.peers.iter().filter(|(node, _)| self.origin(node) == Some(Origin::Listed));
+        let first_listed = listed.map(|(_, peer)| peer.since).min();
+        let is_grace_over = first_listed.is_some_and(|since| since.after(LISTED_GRACE) <= now)
+            || first_peer.is_some_and(|since| since.after(FIRST_LISTED_GRACE) <= now);
+
         self.absent().filter(|(_, known)| known.lost_at.is_none()).all(|(_, known)| {
             match known.origin {
                 Origin::Configured => false,
-                Origin::Listed => first_peer.is_some_and(|since| since.after(LISTED_GRACE) <= now),
+                Origin::Listed => is_grace_over,
                 Origin::Reached | Origin::Heard => first_peer.is_some(),
             }
         })
@@ -426,6 +435,17 @@ mod tests {
         peering.used(&5, Time(15_000));
         assert_eq!(peering.shed(Time(30_000)), [4]);
         assert_eq!(peering.shed(Time(60_000)), [5]);
+    }
+
+    #[test]
+    fn nearby_peer_does_not_replace_a_distant_listed_node() {
+        for origin in [Origin::Configured, Origin::Reached] {
+            let mut peering = Peering::new(1);
+            peering.learn(0, Origin::Listed);
+            peering.learn(1, origin);
+            peering.connected(1, Direction::Outgoing, Time(0));
+            assert!(!peering.is_settled(Time(4999)) && peering.is_settled(Time(5000)));
+        }
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The versions that a machine has adopted (SPEC §24.2).
 
+use std::sync::Arc;
+
 use protocol::id::GroupId;
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +9,7 @@ use super::{Document, GroupError};
 
 /// Consecutive versions of a group. A chain only grows.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Chain(Vec<Document>);
+pub struct Chain(Arc<Vec<Document>>);
 
 /// A member's statement that it has adopted a version. Later versions are greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -21,7 +23,7 @@ pub struct Acknowledgement {
 impl Chain {
     /// Begins with the version that a user has chosen.
     pub fn new(pinned: Document, now: u64) -> Result<Self, GroupError> {
-        pinned.check_adoption(None, now).map(|()| Self(vec![pinned]))
+        pinned.check_adoption(None, now).map(|()| Self(vec![pinned].into()))
     }
 
     /// Returns all versions, oldest first.
@@ -45,7 +47,8 @@ impl Chain {
         if previous.id() != self.current().id() {
             return Err(GroupError::Fork(offer.terms().number));
         }
-        self.0.push(offer.without_strangers(previous));
+        let adopted = offer.without_strangers(previous);
+        Arc::make_mut(&mut self.0).push(adopted);
         Ok(())
     }
 

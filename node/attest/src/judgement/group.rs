@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use local::cache::Cache;
-use protocol::key::AttesterKey;
+use protocol::{key::AttesterKey, name::Name};
 use store::LookupError;
 use trust::{
-    group::{Chain, Document, approvals::Approval},
+    group::{Acknowledgement, Chain, Document, approvals::Approval},
     ledger::Voters,
     policy::Policy,
     roster::Roster,
@@ -18,14 +18,28 @@ use crate::{news::Obstacle, summary::Summary};
 impl TrustState {
     /// Makes the voters stale that have acknowledged a version that `chain` lacks (SPEC §24.3).
     pub fn in_group(mut self, chain: &Chain, cache: &Cache) -> Result<Self, LookupError> {
-        for (key, name) in self.voters.clone().keys() {
-            let summary = self.summary(key, chain.current(), cache)?;
-            if let Some(version) = summary.acknowledged.filter(|version| chain.lacks(version)) {
+        for name in BTreeSet::from_iter(self.voters.keys().map(|(_, name)| name.clone())).iter() {
+            let last = self.last_acknowledged(name, chain, cache)?;
+            if let Some(version) = last.filter(|version| chain.lacks(version)) {
                 self.obstacles.insert(name.clone(), Obstacle::Version(version.number));
                 self.voters.set_stale(name);
             }
         }
         Ok(self)
+    }
+
+    /// All keys of a voter count together, because a retired key cannot leave a branch that has ended.
+    fn last_acknowledged(
+        &self,
+        voter: &Name,
+        chain: &Chain,
+        cache: &Cache,
+    ) -> Result<Option<Acknowledgement>, LookupError> {
+        let mut last = None;
+        for (key, _) in self.voters.keys().filter(|(_, name)| *name == voter) {
+            last = last.max(self.summary(key, chain.current(), cache)?.acknowledged);
+        }
+        Ok(last)
     }
 
     /// Returns what a feed and its excerpt say about a group.
@@ -56,6 +70,23 @@ impl TrustState {
         self.agreed = Some(version.clone());
 
         if had_checked_proofs { Ok(self) } else { Ok(self.with_checked_proofs()?) }
+    }
+
+    /// Returns the versions that eligible members have last acknowledged, and that `chain` lacks.
+    pub fn unknown_versions(
+        &self,
+        chain: &Chain,
+        cache: &Cache,
+    ) -> Result<BTreeSet<Acknowledgement>, LookupError> {
+        let mut versions = BTreeSet::new();
+        for name in self.obstacles.keys() {
+            if self.voters.ineligible().contains_key(name) {
+                continue;
+            }
+            versions.extend(self.last_acknowledged(name, chain, cache)?);
+        }
+        versions.retain(|version| chain.lacks(version));
+        Ok(versions)
     }
 
     /// Returns the last agreed version of the group, if the current one has another rule.
