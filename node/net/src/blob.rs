@@ -64,6 +64,8 @@ pub(crate) struct TreeCache {
     /// Locked while a tree is being created. Concurrent requests often need the same tree, so they
     /// wait for it instead of each creating their own.
     creation_lock: Mutex<()>,
+    /// The archives that were moved to the quarantine, until the event loop has reported them.
+    damaged: Mutex<Vec<NarHash>>,
 }
 
 /// Maximum size of a subtree that is hashed on a single thread, in bytes.
@@ -97,9 +99,14 @@ impl TreeCache {
     /// have the requested size.
     pub(crate) fn piece(&self, store: &Store, request: &PieceRequest) -> Option<Body> {
         let file = File::open(store.nar_path(&request.nar)).ok()?;
-        let tree = self
-            .tree(&file, &request.nar)
-            .filter(|tree| tree.outboard.tree.size() == request.size)?;
+        let Some(tree) = self.tree(&file, &request.nar) else {
+            self.examine(store, &request.nar);
+            return None;
+        };
+        if tree.outboard.tree.size() != request.size {
+            return None;
+        }
+
         let mut proof = Proof::new();
         for part in tree.outboard.tree.ranges_pre_order_chunks_iter_ref(&chunks(request), 0) {
             if let BaoChunk::Parent { node, .. } = part {
@@ -107,7 +114,26 @@ impl TreeCache {
                 proof.push([*left.as_bytes(), *right.as_bytes()]);
             }
         }
-        assemble(request, &file, &proof)
+
+        // The tree may be older than a damage, and the peer would ban this node for a wrong piece.
+        let is_intact =
+            |bytes: &Vec<u8>| verify(request, Body { zstd: false, bytes: bytes.clone() }).is_some();
+        let Some(bytes) = interleave(request, &file, &proof).filter(is_intact) else {
+            self.examine(store, &request.nar);
+            return None;
+        };
+        Some(compress(request, bytes))
+    }
+
+    fn examine(&self, store: &Store, nar: &NarHash) {
+        let _guard = self.creation_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        if matches!(store.quarantine_if_damaged(nar), Ok(true)) {
+            self.damaged.lock().unwrap_or_else(PoisonError::into_inner).push(*nar);
+        }
+    }
+
+    pub(crate) fn take_damaged(&self) -> Vec<NarHash> {
+        std::mem::take(&mut self.damaged.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn tree(&self, file: &File, nar: &NarHash) -> Option<Arc<Tree>> {
@@ -151,6 +177,11 @@ impl TreeCache {
 
 /// Returns the body of a piece. `file` is the archive, which need not have the other pieces.
 pub(crate) fn assemble(request: &PieceRequest, file: &File, proof: &Proof) -> Option<Body> {
+    Some(compress(request, interleave(request, file, proof)?))
+}
+
+/// Returns the bytes of a piece with the nodes of its proof between them.
+fn interleave(request: &PieceRequest, file: &File, proof: &Proof) -> Option<Vec<u8>> {
     let mut bytes = vec![0; PIECE_BODY_BYTES_MAX as usize];
     let mut free = &mut bytes[..];
     let mut proof = proof.iter();
@@ -168,13 +199,17 @@ pub(crate) fn assemble(request: &PieceRequest, file: &File, proof: &Proof) -> Op
     }
     let unused = free.len();
     bytes.truncate(bytes.len() - unused);
+    Some(bytes)
+}
+
+fn compress(request: &PieceRequest, bytes: Vec<u8>) -> Body {
     if request.zstd
         && let Ok(short) = zstd::bulk::compress(&bytes, COMPRESSION_LEVEL)
         && short.len() < bytes.len() - bytes.len() / SAVING_DIVISOR
     {
-        return Some(Body { zstd: true, bytes: short });
+        return Body { zstd: true, bytes: short };
     }
-    Some(Body { zstd: false, bytes })
+    Body { zstd: false, bytes }
 }
 
 /// Verifies a body and returns the bytes of the requested piece. Returns `None` if the body is not

@@ -26,7 +26,7 @@ pub(crate) fn this_hour() -> u64 {
     attest::now() / 3600
 }
 
-fn file(home: &Path) -> Records {
+pub fn file(home: &Path) -> Records {
     Records(home.join("nodes.json"))
 }
 

@@ -146,6 +146,12 @@ pub trait Monitor: Send + Sync + 'static {
     /// Returns the problems that keep the node from doing its work. May block.
     fn problems(&self) -> Vec<String>;
 
+    /// Returns the matters that need attention, although the node does its work. May block.
+    #[doc(hidden)]
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns additional metrics in the OpenMetrics text format, without the final line.
     fn metrics(self: Arc<Self>) -> impl Future<Output = String> + Send;
 }
@@ -380,11 +386,15 @@ async fn health(
     monitor: Arc<impl Monitor>,
 ) -> Result<(StatusCode, String), StatusCode> {
     send_command(&commands, Command::Status).await?;
-    let problems = tokio::task::spawn_blocking(move || monitor.problems()).await;
-    Ok(match problems.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?.as_slice() {
-        [] => (StatusCode::OK, "ok\n".into()),
-        problems => (StatusCode::SERVICE_UNAVAILABLE, problems.join("\n") + "\n"),
-    })
+    let answer = tokio::task::spawn_blocking(move || {
+        let (code, mut lines) = match monitor.problems() {
+            none if none.is_empty() => (StatusCode::OK, vec!["ok".into()]),
+            problems => (StatusCode::SERVICE_UNAVAILABLE, problems),
+        };
+        lines.extend(monitor.warnings().iter().map(|text| format!("warning: {text}")));
+        (code, lines.join("\n") + "\n")
+    });
+    answer.await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)
 }
 
 /// Succeeds if a peer is connected, or if none is configured.

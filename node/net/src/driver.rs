@@ -87,7 +87,7 @@ use self::{
     group::Group,
     kept::Ingested,
     metrics::Metrics,
-    own_feed::Report,
+    own_feed::{Report, Witness},
     polling::Watched,
     reach::Reach,
     requests::REQUESTS_MAX,
@@ -105,6 +105,7 @@ use crate::{
     peers::{Peers, PeersError, PeersFile},
     ports,
     query::Query,
+    vitals::Vitals,
 };
 
 pub use self::{
@@ -221,6 +222,9 @@ pub struct Driver {
     group_files: [Watched<()>; 4],
     /// Number of times that a peer has announced a later version of the group.
     announcements: u64,
+    vitals: Vitals,
+    /// The last reports of the members' nodes on this machine's feed, by the members' keys.
+    witnesses: BTreeMap<AttesterKey, Witness>,
     keys: Watched<Keys>,
     /// This machine's key.
     own: Option<AttesterKey>,
@@ -274,6 +278,11 @@ impl Driver {
     #[doc(hidden)]
     pub fn limit_relay(&self, bytes_per_second: u64) {
         self.blueprint.relay_rate.set(bytes_per_second);
+    }
+
+    #[doc(hidden)]
+    pub fn vitals(&self) -> Vitals {
+        self.vitals.clone()
     }
 
     /// Creates a node for a store. The node listens on the configured addresses, and passes its
@@ -337,6 +346,8 @@ impl Driver {
             group,
             group_files,
             announcements: 0,
+            vitals: Vitals::default(),
+            witnesses: BTreeMap::new(),
             keys: Watched::unread(keys, keys_path),
             own,
             on_event: Box::new(on_event),

@@ -11,6 +11,8 @@
 //! * `panics.rs`: catches the panics of libp2p.
 //! * `node_id.rs`: converts between node keys and peer ids.
 //! * `addresses.rs`, `ports.rs`: classify addresses, and choose ports.
+//! * `names.rs`: resolves host names.
+//! * `vitals.rs`: the lasting errors of libp2p, for the node's conditions.
 //! * `handshakes.rs`: limits the handshakes from each address.
 //! * `relay_rate.rs`: limits the rate of relayed connections.
 //! * `gate.rs`: refuses private addresses advertised by peers, and connections when memory is low.
@@ -27,7 +29,8 @@
 pub mod addresses;
 mod behaviour;
 pub mod blob;
-mod book;
+#[doc(hidden)]
+pub mod book;
 mod classes;
 pub mod compat;
 pub mod control;
@@ -37,6 +40,7 @@ mod gate;
 #[doc(hidden)]
 pub mod handle;
 mod handshakes;
+mod names;
 mod node_id;
 mod panics;
 pub mod peers;
@@ -49,6 +53,8 @@ mod relay_rate;
 mod streams;
 #[doc(hidden)]
 pub mod tickets;
+#[doc(hidden)]
+pub mod vitals;
 
 use std::time::Duration;
 
@@ -103,7 +109,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Config {
-    /// Addresses to listen on. Default: [`LISTEN`].
+    /// Addresses to listen on. Default: [`LISTEN`], without IPv6 if the kernel lacks it.
     pub listen: Option<Vec<Multiaddr>>,
     /// Enables mDNS, so that this node and other nodes on the local network can find each other.
     /// Default: `true`.
@@ -123,10 +129,12 @@ pub struct Config {
 impl Config {
     /// Returns the configured addresses to listen on, or the default ones.
     pub fn listen(&self) -> Vec<Multiaddr> {
-        let default = || {
-            LISTEN.map(|address| address.parse().expect("the default addresses are valid")).to_vec()
-        };
-        self.listen.clone().unwrap_or_else(default)
+        if let Some(configured) = &self.listen {
+            return configured.clone();
+        }
+        let usable =
+            LISTEN.iter().filter(|address| address.starts_with("/ip4") || ports::has_ipv6());
+        usable.map(|address| address.parse().expect("the default addresses are valid")).collect()
     }
 }
 
@@ -176,18 +184,12 @@ pub(crate) fn idle_swarm(
     let classes = relay_rate.classes.clone();
     let failed = |error: &dyn std::fmt::Display| NetError::Setup(error.to_string());
     let gate = Gate::default();
-    // A machine without a network may list no name server. resolv.conf(5) then means the local one.
-    let (name_servers, dns_options) = hickory_resolver::system_conf::read_system_conf()
-        .unwrap_or_else(|_| {
-            let local =
-                hickory_resolver::config::NameServerConfig::udp_and_tcp([127, 0, 0, 1].into());
-            (libp2p::dns::ResolverConfig::from_name_servers(vec![local]), Default::default())
-        });
     let mut swarm = SwarmBuilder::with_existing_identity(node_id::keypair(key))
         .with_tokio()
-        .with_other_transport(|key| Gated::new(key, gate.clone(), relay_rate))
+        .with_other_transport(|key| {
+            Gated::new(key, gate.clone(), relay_rate).map(names::Resolving::new)
+        })
         .map_err(|error| failed(&error))?
-        .with_dns_config(name_servers, dns_options)
         .with_relay_client(noise::Config::new, yamux::Config::default)
         .map_err(|error| failed(&error))?
         .with_behaviour(|key, relay| {

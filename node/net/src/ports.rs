@@ -1,10 +1,18 @@
 //! Chooses and checks the ports on which a node listens.
 
-use std::{io, net::TcpListener};
+use std::{
+    io,
+    net::{Ipv6Addr, TcpListener, UdpSocket},
+};
 
 use libp2p::{Multiaddr, TransportError, multiaddr::Protocol};
 
 use crate::{NetError, addresses::ip};
+
+/// Returns `false` if the kernel refuses such sockets, as it does after `ipv6.disable=1`.
+pub(crate) fn has_ipv6() -> bool {
+    UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok()
+}
 
 /// Fails if another process listens on a TCP port. libp2p lets processes share their ports, and the
 /// kernel would then deal the callers out between two nodes.

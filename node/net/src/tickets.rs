@@ -1,6 +1,6 @@
 //! Makes the tickets of a store's own node, and of the other nodes of its group.
 
-use std::{cmp::Reverse, collections::BTreeMap, path::Path, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, net::UdpSocket, path::Path, time::Duration};
 
 use attest::{group::GroupFile, key::Keys, ties::Ties};
 use futures::StreamExt as _;
@@ -10,7 +10,7 @@ use trust::group::Document;
 
 use crate::{
     Config,
-    addresses::is_public,
+    addresses::{ip, is_public},
     book,
     driver::{DriverError, NodeStatus, Reachable},
     peers::{PeersError, PeersFile, is_loopback, key_of, without_node},
@@ -22,11 +22,32 @@ const INTERFACES_TIME: Duration = Duration::from_millis(300);
 
 /// Returns the ticket of a running node, without its owner's key. A node that does not listen has none.
 pub fn from_status(status: &NodeStatus) -> Option<Ticket> {
+    from_addresses(&status.node.parse().ok()?, own_addresses(status))
+}
+
+/// Returns all addresses of a running node, with the confirmed ones first.
+fn own_addresses(status: &NodeStatus) -> Vec<&Multiaddr> {
     let confirmed = match &status.reachable {
         Reachable::Yes { at } | Reachable::Relayed { at } => Vec::from_iter(at),
         Reachable::Unknown | Reachable::No { .. } => Vec::new(),
     };
-    from_addresses(&status.node.parse().ok()?, confirmed.into_iter().chain(&status.addresses))
+    [confirmed, by_usefulness(&status.addresses)].concat()
+}
+
+/// Puts the addresses of the default routes first. A host of containers has hundreds of others,
+/// and a ticket has room for eight.
+fn by_usefulness<'a>(listeners: impl IntoIterator<Item = &'a Multiaddr>) -> Vec<&'a Multiaddr> {
+    // Connecting a UDP socket only chooses a route, and sends nothing.
+    let source = |(any, distant)| {
+        let socket = UdpSocket::bind((any, 0)).ok()?;
+        socket.connect((distant, 9)).ok()?;
+        Some(socket.local_addr().ok()?.ip())
+    };
+    let main = [("0.0.0.0", "192.0.2.1"), ("::", "2001:db8::1")].map(source);
+
+    let mut listeners = Vec::from_iter(listeners);
+    listeners.sort_by_key(|address| (!main.contains(&ip(address)), *address));
+    listeners
 }
 
 /// Returns the ticket that the node of the store in `home` will have once it runs.
@@ -34,8 +55,7 @@ pub async fn predict(home: &Path, config: &Config) -> Result<Option<Ticket>, Dri
     let config = Config { mdns: Some(false), peers_only: true, ..config.clone() };
     let mut swarm = crate::swarm(&Keys::new(home).node()?, &config, RelayRate::new(None))?;
     while tokio::time::timeout(INTERFACES_TIME, next_address(&mut swarm)).await.is_ok() {}
-    let mut listeners = Vec::from_iter(swarm.listeners());
-    listeners.sort();
+    let listeners = by_usefulness(swarm.listeners());
     Ok(from_addresses(swarm.local_peer_id(), config.external.iter().chain(listeners)))
 }
 
@@ -76,10 +96,13 @@ pub fn has_public_address(ticket: &Ticket) -> bool {
 /// Returns `true` if a document lists a running node as a server, at none of its current addresses.
 pub fn has_moved(document: &Document, status: &NodeStatus) -> bool {
     let Some(own) = from_status(status) else { return false };
+    let current =
+        own_addresses(status).into_iter().map(|address| without_node(address).to_string());
+    let current = Vec::from_iter(current);
     let listed = document.terms().peers.iter().flat_map(|ticket| ticket.parse::<Ticket>());
     listed
         .filter(|listed| listed.node == own.node && has_public_address(listed))
-        .any(|listed| listed.addresses.iter().all(|address| !own.addresses.contains(address)))
+        .any(|listed| listed.addresses.iter().all(|address| !current.contains(address)))
 }
 
 /// Returns the attester key in the ticket of each named node, by its peer id.

@@ -19,6 +19,7 @@ use super::Driver;
 use crate::{
     book::{self, Book},
     peers::{Peers, PeersError},
+    vitals::Fault,
 };
 
 /// Minimum interval between two writes of the address book.
@@ -151,6 +152,24 @@ impl Driver {
         }
         self.classify_all();
         Ok(())
+    }
+
+    /// Drops all nodes but the owner's own peers, after the owner has left the group.
+    pub(super) fn forget_group_nodes(&mut self) {
+        let peering = &mut self.dials.peering;
+        let mut nodes =
+            Vec::from_iter(peering.nodes(Origin::Heard).chain(self.connected.keys().copied()));
+        nodes.retain(|node| peering.origin(node) != Some(Origin::Configured));
+
+        for node in nodes {
+            peering.forget(&node);
+            let behaviour = self.swarm.behaviour_mut();
+            behaviour.limits.remove_peer_id(&node);
+            behaviour.kad.remove_peer(&node);
+            let _ = self.swarm.disconnect_peer_id(node);
+        }
+        self.dials.book.iter_mut().for_each(Book::clear);
+        self.vitals.clear(Fault::Dial);
     }
 
     /// Adds the nodes of a link.

@@ -217,7 +217,10 @@ impl Driver {
         let Some(node) = node_id::from_peer_id(&peer) else { return };
         let Some(link) = self.connected.get_mut(&peer) else { return };
         let conversation = &mut link.conversation;
-        self.announcements += u64::from(version > conversation.version.max(self.group.version()));
+        if version > conversation.version.max(self.group.version()) {
+            self.announcements += 1;
+            self.vitals.add_news();
+        }
         let has_new_pass = conversation.heard_at.is_some() && conversation.pass != pass;
         conversation.pass = pass;
         conversation.version = version;

@@ -11,6 +11,7 @@ use futures::future::join_all;
 use libp2p::PeerId;
 use protocol::{
     id::GroupId,
+    key::AttesterKey,
     secret::{Pass, Secret},
     swarm::Message,
 };
@@ -57,9 +58,26 @@ impl Group {
     }
 
     /// Returns `true` if the group has nodes, and a member with one of these keys.
-    pub(super) fn gets_votes_by_nodes(&self, own: &[protocol::key::AttesterKey]) -> bool {
+    pub(super) fn gets_votes_by_nodes(&self, own: &[AttesterKey]) -> bool {
         !self.listed.peers.is_empty()
             && self.chain.iter().any(|chain| chain.current().member(own).is_some())
+    }
+
+    /// Returns the key under which the document lists the member whose node this is.
+    pub(super) fn member_at(&self, peer: &PeerId) -> Option<AttesterKey> {
+        let tag = self.chain.as_ref()?.current().node_tag(&key_of(peer)?);
+        let mut nodes = self.admission.member_nodes.iter();
+        nodes.find(|(_, named)| **named == tag).map(|(key, _)| *key)
+    }
+
+    /// Returns the members with other keys than `own`, or `None` without a group.
+    pub(super) fn other_members(&self, own: &[AttesterKey]) -> Option<Vec<AttesterKey>> {
+        let members = self.chain.as_ref()?.current().members().iter();
+        Some(members.map(|(_, member)| member.key).filter(|key| !own.contains(key)).collect())
+    }
+
+    pub(super) fn has_named_node(&self, member: &AttesterKey) -> bool {
+        self.admission.member_nodes.contains_key(member)
     }
 
     pub(super) fn version(&self) -> u64 {
@@ -119,6 +137,7 @@ impl Driver {
         };
 
         self.classes.set(peer, class);
+        self.note_witness(&peer);
         let has_answered =
             self.connected.get(&peer).is_some_and(|link| !link.conversation.is_new());
         self.dials.peering.set_outsider(&peer, class == Class::Outsider && has_answered);

@@ -29,6 +29,14 @@ pub(super) enum Report {
     Entries(u64),
 }
 
+/// The state of a member's node. It outlasts the connection, because laptops are open at different times.
+pub(super) struct Witness {
+    /// The number of entries that the node has of this machine's feed.
+    entries: u64,
+    /// The node's version of the group.
+    version: u64,
+}
+
 impl Report {
     /// Returns `None` if the exchange says nothing about the feed of `own`.
     pub(super) fn from_exchange(
@@ -64,14 +72,37 @@ impl Driver {
             && (report != Report::Silent || link.report.is_none())
         {
             link.report = Some(report);
+            self.note_witness(peer);
             self.confirm_own_feed();
         }
+    }
+
+    pub(super) fn note_witness(&mut self, peer: &PeerId) {
+        if let Some(link) = self.connected.get(peer).filter(|link| !link.conversation.is_new())
+            && let Some(Report::Entries(entries)) = link.report
+            && let Some(member) = self.group.member_at(peer)
+        {
+            self.witnesses.insert(member, Witness { entries, version: link.conversation.version });
+        }
+    }
+
+    /// Returns `true` if more than half of these members know nothing that this store lacks, and if none
+    /// has more of its feed than `len` entries.
+    fn has_majority(&self, members: &[AttesterKey], len: u64) -> bool {
+        let witnesses = members.iter().filter_map(|member| self.witnesses.get(member));
+        if witnesses.clone().any(|witness| witness.entries > len) {
+            return false;
+        }
+
+        let vouching = witnesses.filter(|witness| witness.version <= self.group.version());
+        2 * vouching.count() > members.len()
     }
 
     /// Returns `true` if this machine is a member, and no connected node of its group has its whole
     /// feed. Gossip alone would lose the last votes of a command that ends at once.
     pub(super) fn has_undelivered_votes(&mut self) -> bool {
-        let Some(own) = self.own.filter(|own| self.group.gets_votes_by_nodes(&[*own])) else {
+        let keys = self.keys.file.attesters().unwrap_or_default();
+        let Some(own) = self.own.filter(|_| self.group.gets_votes_by_nodes(&keys)) else {
             return false;
         };
         let len = self.replicator.head(&own).map_or(0, |head| head.len);
@@ -90,6 +121,7 @@ impl Driver {
             Ok(own) if own == self.own => {}
             Ok(own) => {
                 self.own = own;
+                self.witnesses.clear();
                 self.connected.values_mut().for_each(|link| link.report = None);
                 let attesters = self.replicator.followed().iter().copied().chain(own).collect();
                 self.input(Input::Follow { attesters });
@@ -114,28 +146,39 @@ impl Driver {
         if !is_settled {
             return None;
         }
-        let doubt = self.keys.file.doubt().ok()?;
+        let Some(doubt) = self.keys.file.doubt().ok()? else { return Some(own) };
+
+        let others = self.group.other_members(&self.keys.file.attesters().ok()?);
+        let is_sole_member = others.as_ref().is_some_and(Vec::is_empty);
+        let mut with_nodes = others.unwrap_or_default();
+        with_nodes.retain(|member| self.group.has_named_node(member));
+        let is_listed = self.group.listed.peers.contains_key(&self.id());
+        let has_own_peers = self.dials.peering.nodes(Origin::Configured).next().is_some();
         // A peer that lacks even the first entry has never seen the feed.
         let vouches =
             |report| is_complete(report) && (len == 0 || report != Some(Report::Entries(0)));
         let is_confirmed = match doubt {
-            Some(Doubt::Rebooted) if named().any(is_complete) => true,
-            // Most reboots do not involve a restore, so a node with no configured peers may rely on
-            // others. The nodes in its group's document may be gone for good.
-            Some(Doubt::Rebooted)
-                if self.dials.peering.nodes(Origin::Configured).next().is_none() =>
-            {
+            Doubt::UsedElsewhere { .. } => false,
+            Doubt::Rebooted if named().any(is_complete) => true,
+            // A server hands its entries to whichever laptop is open, so any one of them may lack some.
+            Doubt::Restored if is_listed && !with_nodes.is_empty() => {
+                self.has_majority(&with_nodes, len)
+            }
+            // A laptop hands its entries to the servers.
+            Doubt::Restored if named().any(vouches) => true,
+            Doubt::Restored if !is_sole_member => self.has_majority(&with_nodes, len),
+            Doubt::Rebooted | Doubt::Restored if has_own_peers => false,
+            // Most reboots do not involve a restore, and a sole member has only users to ask.
+            Doubt::Rebooted | Doubt::Restored => {
                 if self.began.elapsed() < RECONNECT_TIME {
                     return None;
                 }
                 self.connected.values().any(|link| vouches(link.report))
                     && self.replicator.status().missing == 0
             }
-            Some(Doubt::Restored) => named().any(vouches),
-            Some(Doubt::Rebooted | Doubt::UsedElsewhere { .. }) | None => false,
         };
         if is_confirmed {
-            self.keys.file.change_doubt(|now| now.filter(|_| now != doubt)).ok()?;
+            self.keys.file.change_doubt(|now| now.filter(|now| *now != doubt)).ok()?;
         }
         Some(own)
     }

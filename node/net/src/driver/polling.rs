@@ -7,6 +7,7 @@ use std::{
     time::SystemTime,
 };
 
+use attest::group::GroupFile;
 use protocol::{
     evidence::{Evidence, KeyProofs},
     key::AttesterKey,
@@ -73,6 +74,10 @@ impl Driver {
             self.input(Input::CancelDownload { nar });
             self.downloads.end(&nar, DownloadState::Failed { reason: DownloadError::NotFound });
         }
+        for nar in self.tree_cache.take_damaged() {
+            self.warn(&format!("{nar} was damaged on the disk, and is now in the quarantine"));
+            self.vitals.add_news();
+        }
         self.listen_again();
         self.update_reach();
         self.tend_downloads();
@@ -87,6 +92,9 @@ impl Driver {
             return;
         }
         let old = std::mem::replace(&mut self.group, Group::read(self.store.home()));
+        if old.first().is_some() && !GroupFile::new(self.store.home()).path().exists() {
+            self.forget_group_nodes();
+        }
         if old.audience != self.group.audience {
             self.table.repeat_announcements();
         }

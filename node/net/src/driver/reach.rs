@@ -25,6 +25,7 @@ use super::{Driver, NodeEvent, Reachable, connections::Connection};
 use crate::{
     addresses::{self, ip, is_public, is_relayed},
     peers::without_node,
+    vitals::Fault,
 };
 
 /// Maximum number of remembered results of each kind.
@@ -110,10 +111,10 @@ impl Reach {
         }
     }
 
-    pub(super) fn listener_closed(&mut self, id: ListenerId) {
-        for relay in self.relays.values_mut() {
-            relay.listener.take_if(|listener| *listener == id);
-        }
+    /// Returns `true` if the listener was a reservation at a relay.
+    pub(super) fn listener_closed(&mut self, id: ListenerId) -> bool {
+        let mut relays = self.relays.values_mut();
+        relays.any(|relay| relay.listener.take_if(|listener| *listener == id).is_some())
     }
 }
 
@@ -180,6 +181,10 @@ impl Driver {
             if self.reach.test_at <= Instant::now() {
                 self.test_again();
             }
+        }
+        if self.reach.relays.is_empty() || !self.reach.relayed.is_empty() {
+            self.vitals.clear(Fault::Relay);
+            self.vitals.clear(Fault::Clock);
         }
         let reachable = self.reach.reachable();
         if reachable != self.reach.reported {

@@ -10,6 +10,7 @@ use crate::{
     panics::{self, Panics},
     ports,
     relay_rate::RelayRate,
+    vitals::Fault,
 };
 
 /// The beginning of the warning that reports a restart.
@@ -39,6 +40,7 @@ impl Blueprint {
 impl Driver {
     pub(super) fn restart_network(&mut self, cause: &str) {
         self.warn(&format!("{RESTARTED}: {}", protocol::plain::escape_line(cause)));
+        self.vitals.raise(Fault::Panic, cause);
         // Peers know the ports that the system has chosen.
         let bound = Vec::from_iter(self.swarm.listeners().cloned());
         let configured = self.blueprint.config.listen().into_iter();

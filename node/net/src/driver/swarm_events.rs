@@ -1,40 +1,54 @@
 //! Dispatches the events of libp2p.
 
+use std::io;
+
 use libp2p::{
     Multiaddr, PeerId,
+    core::transport::ListenerId,
     gossipsub::{self, MessageAcceptance, MessageId},
     identify, mdns, ping, relay,
-    swarm::{ConnectionError, DialError, SwarmEvent},
+    swarm::{
+        ConnectionError, DialError, ExpiredListenAddr, FromSwarm, NetworkBehaviour as _, SwarmEvent,
+    },
 };
 use protocol::{message::Gossip, rebuild_request::UnverifiedRebuildRequest};
 use replication::Input;
 use tracing::{debug, info};
 
 use super::{Driver, NodeEvent};
-use crate::{BehaviourEvent, addresses::is_relayed, node_id, streams::Incoming};
+use crate::{BehaviourEvent, addresses::is_relayed, node_id, streams::Incoming, vitals::Fault};
 
 /// Maximum number of local-network nodes to remember.
 const NEIGHBOURS_MAX: usize = 256;
+
+/// Maximum number of untested addresses that this node tells its peers.
+const IDENTIFIED_ADDRESSES_MAX: usize = 32;
 
 impl Driver {
     pub(super) fn on_swarm_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
         self.metrics.record(&event);
         match event {
-            SwarmEvent::NewListenAddr { address, .. } => {
+            SwarmEvent::NewListenAddr { address, listener_id } => {
                 if !is_relayed(&address) {
+                    self.hide_surplus_address(listener_id, &address);
                     self.redial_all();
                 }
                 let address = address.with_p2p(self.id()).unwrap_or_else(|other| other);
                 self.emit(NodeEvent::Listening { address });
             }
-            SwarmEvent::ListenerError { error, .. } => self.warn(&error),
+            SwarmEvent::ListenerError { error, .. } => {
+                self.vitals.raise(Fault::Listener, &error.to_string());
+                self.warn(&error);
+            }
+            SwarmEvent::IncomingConnection { .. } => self.vitals.clear(Fault::Listener),
             SwarmEvent::ExpiredListenAddr { address, .. } if !is_relayed(&address) => {
                 self.on_moved()
             }
-            SwarmEvent::ListenerClosed { listener_id, .. } => {
-                self.reach.listener_closed(listener_id)
+            SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
+                self.on_listener_closed(listener_id, &addresses, reason)
             }
             SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
+                self.vitals.clear(Fault::Dial);
                 self.on_opened(peer_id, connection_id, endpoint)
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
@@ -48,12 +62,47 @@ impl Driver {
                 if !matches!(error, DialError::DialPeerConditionFalse(_)) =>
             {
                 info!(%peer, %error, "cannot connect");
+                if self.connected.is_empty() && self.group.listed.peers.contains_key(&peer) {
+                    self.vitals.raise(Fault::Dial, &error.to_string());
+                }
                 self.dials.peering.dial_failed(&peer, self.now());
                 self.notify_sync_waiters();
             }
             SwarmEvent::Behaviour(event) => self.on_protocol_event(event),
             _ => {}
         }
+    }
+
+    /// Keeps an address out of `identify`, whose whole message peers drop beyond 4 KiB. The address is
+    /// still announced once a peer has reached it.
+    fn hide_surplus_address(&mut self, listener_id: ListenerId, addr: &Multiaddr) {
+        if self.swarm.listeners().count() > IDENTIFIED_ADDRESSES_MAX {
+            let expiry = FromSwarm::ExpiredListenAddr(ExpiredListenAddr { listener_id, addr });
+            self.swarm.behaviour_mut().identify.on_swarm_event(expiry);
+        }
+    }
+
+    fn on_listener_closed(
+        &mut self,
+        listener: ListenerId,
+        addresses: &[Multiaddr],
+        reason: io::Result<()>,
+    ) {
+        let was_relay = self.reach.listener_closed(listener);
+        let Err(error) = reason else { return };
+
+        // The transports wrap the error in types that only its text gets past.
+        let fault = if format!("{error:?}").contains("InvalidReservationExpiration") {
+            Fault::Clock
+        } else if was_relay {
+            Fault::Relay
+        } else if addresses.iter().any(|address| !is_relayed(address)) {
+            Fault::Listener
+        } else {
+            // The node has already given up that relay.
+            return;
+        };
+        self.vitals.raise(fault, &error.to_string());
     }
 
     fn on_protocol_event(&mut self, event: BehaviourEvent) {
