@@ -86,6 +86,12 @@ pub(crate) struct BuildArgs {
 }
 
 impl BuildArgs {
+    /// Returns the call for a command that gets programs. A user who builds everything needs no votes,
+    /// and therefore no earlier set.
+    pub(crate) fn for_programs(&self, call: &node::machine::Call) -> node::machine::Call {
+        call.with_earlier_sets(!self.no_substitute)
+    }
+
     pub(crate) fn options(&self) -> BuildOptions {
         BuildOptions {
             jobs: self.jobs.map(usize::from),

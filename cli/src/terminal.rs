@@ -200,6 +200,18 @@ impl Frontend for Terminal {
         }
     }
 
+    fn accepts_lag(&self, lag: &node::lag::Lag) -> bool {
+        // A script says `--yes` as a matter of course, and must still get a fix that it can build.
+        if confirm::HAS_AGREED.get() == Some(&true) {
+            return lag.is_broken();
+        }
+        let mut details = vec![escape_line(&notices::behind(lag))];
+        if !lag.is_broken() {
+            details.push("If you decline, this machine builds the new version.".into());
+        }
+        confirm::ask(self.json, "using an earlier version needs your consent", &details).is_ok()
+    }
+
     fn accepts_build(&self, seconds: f64, reasons: &[BuildReason]) -> bool {
         let time =
             output::duration(std::time::Duration::try_from_secs_f64(seconds).unwrap_or_default());

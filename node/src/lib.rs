@@ -16,6 +16,8 @@ mod builders;
 pub mod compat;
 pub mod config;
 pub mod evidence;
+#[doc(hidden)]
+pub mod lag;
 pub mod machine;
 #[doc(hidden)]
 pub mod namesake;

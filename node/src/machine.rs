@@ -158,6 +158,8 @@ pub struct Machine {
     /// The other fields of the default request.
     pub(crate) defaults: Request,
     paths: Paths,
+    /// The program that evaluates, compiles and builds.
+    workers: PathBuf,
     builtin: Builtin,
     frontend: Arc<dyn Frontend>,
     config_file: PathBuf,
@@ -187,6 +189,7 @@ impl Machine {
             reading,
             policy,
             defaults: Request::default(),
+            workers: paths.executable.clone(),
             paths,
             builtin,
             frontend,
@@ -241,6 +244,7 @@ impl Call {
                 result = work => Ok(result),
                 () = self.machine.frontend.interruption() => Err(Error::Interrupted),
                 () = time_up, if self.request.deadline.is_some() => Err(Error::TimeUp),
+                () = self.request.withdrawal() => Err(Error::TimeUp),
             }
         });
         runtime.block_on(cleanup);

@@ -669,12 +669,25 @@ async fn fetch_file(
     let cancel = Cancel(Arc::new(AtomicBool::new(false)));
     let flag = cancel.0.clone();
     let store = builder.store().clone();
-    let realise_options = realise_options.clone();
+    let options = realise_options.clone();
     let fetch = fetch.clone();
     let observer = observer.clone();
     let id = task.derivation;
-    let work = move || obtain(&store, &fetch, &realise_options.fetch, &flag, &*observer, &id);
-    on_thread(work).await
+    let work = move || obtain(&store, &fetch, &options.fetch, &flag, &*observer, &id);
+    let obtained = on_thread(work).await;
+
+    // A member counts only its own votes, but the others may have kept a file that the web has lost.
+    if obtained.is_err()
+        && !realise_options.fetch.offline
+        && let Some(substituter) = &realise_options.substituter
+        && substituter.is_for_group
+        && let Some(outputs) = substituter
+            .claimed_file(builder.store(), &task.action, realise_options.fetch.limit)
+            .await
+    {
+        return fetched(builder.store(), outputs);
+    }
+    obtained
 }
 
 /// Looks for the archive in a `nar:` location, first in the store and then at suppliers. This needs

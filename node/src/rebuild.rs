@@ -32,7 +32,7 @@ use protocol::{
     message::KnownAction,
     name::Name,
     output::{Output, Outputs},
-    statement::{self, Body, FailureKind, Signed},
+    statement::{Body, FailureKind, Signed},
     trace::Trace,
 };
 use store::{LookupError, Realisation, Store};
@@ -579,22 +579,9 @@ impl Rebuilder {
         step: u32,
         ending: FailureKind,
     ) -> Result<Option<Box<Signed>>, RebuildError> {
-        let failure = statement::Failure {
-            action: *action,
-            step,
-            kind: ending,
-            platform: attest::platform(),
-        };
-        let own = self.attester();
-        let same = |signed: &Signed| {
-            let statement = signed.statement();
-            statement.attester == own && statement.body == Body::Failed(failure.clone())
-        };
-        let claims = self.store().claims(action)?;
-        let is_private = claims.is_empty() && !self.store().is_shared_action(action);
-        if is_private || claims.iter().any(same) {
+        if self.store().claims(action)?.is_empty() && !self.store().is_shared_action(action) {
             return Ok(None);
         }
-        Ok(Some(Box::new(self.key.append(self.store(), Body::Failed(failure))?)))
+        Ok(self.key.sign_failure(self.store(), *action, step, ending)?.map(Box::new))
     }
 }

@@ -7,7 +7,11 @@
 //! Only statements determine which outputs are accepted. It does not matter who sends the
 //! archives, because each archive is checked against the accepted hashes.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
 
 use attest::judgement::TrustState;
 use net::control::NodeClient;
@@ -15,7 +19,7 @@ use protocol::{
     action::{Action, FetchAction},
     id::{DerivationId, NarHash},
     name::Name,
-    output::Outputs,
+    output::{Output, Outputs},
 };
 use store::{LookupError, Store};
 use trust::verdict::Verdict;
@@ -49,6 +53,8 @@ pub struct Substituter {
     accepts: Accepts,
     /// `true` if a vote must not name a private archive. The voter's build file could read it.
     pub(crate) hides_private: bool,
+    /// `true` if the build is a member's work for its group.
+    pub(crate) is_for_group: bool,
     pub(crate) needs_download: NeedsDownload,
 }
 
@@ -79,6 +85,7 @@ impl Substituter {
             node,
             accepts: Accepts::All,
             hides_private: false,
+            is_for_group: false,
             needs_download: Arc::new(|_| false),
         }
     }
@@ -148,6 +155,38 @@ impl Substituter {
         let Action::Fetch(fetch) = action.clone() else { return Ok(()) };
         let (store, outputs) = (store.clone(), outputs.clone());
         on_thread(move || verify(&store, &fetch, &outputs)).await
+    }
+
+    /// Downloads the file of a fetch by the claim of any voter. No quorum is needed, because the file
+    /// is checked against the hash in the action.
+    pub(crate) async fn claimed_file(
+        &self,
+        store: &Arc<Store>,
+        action: &Action,
+        bytes_max: u64,
+    ) -> Option<Outputs> {
+        let is_usable = |output: &Output| {
+            output.size <= bytes_max
+                && (store.is_shared_nar(&output.nar) || !store.contains(&output.nar))
+        };
+        let claims = self.judgement.claims(&action.id()).ok()?;
+        let claimed = BTreeSet::from_iter(claims.votes().map(|(_, vote)| vote.outputs.clone()));
+
+        for outputs in claimed {
+            if outputs.keys().eq([&Name::out()])
+                && outputs.values().all(is_usable)
+                && self.download_outputs(store, action, &outputs, |_, _| {}).await.is_ok()
+            {
+                // The claim may have a false size, which this machine must not sign.
+                let has_size = |output: &Output| {
+                    store.open_nar(&output.nar).is_ok_and(|archive| archive.size() == output.size)
+                };
+                if outputs.values().all(has_size) {
+                    return Some(outputs);
+                }
+            }
+        }
+        None
     }
 
     /// Downloads archives of the given sizes. See [`download`].

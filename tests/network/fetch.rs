@@ -205,7 +205,8 @@ fn damaged_archive_is_not_downloaded() {
     assert!(output.err.contains("no reachable peer or mirror has it"), "{}", output.err);
     assert!(output.err.contains("assize build"), "{}", output.err);
     assert!(!archive_path(&dave).exists());
-    replace_archive(&bob, &intact);
+    assert!(!archive_path(&bob).exists(), "the provider has noticed the damage");
+    std::fs::write(archive_path(&bob), &intact).expect("a file");
     dave.sandbox.ok(["fetch", "large"]);
     dave.sandbox.ok(["store", "verify"]);
 }

@@ -12,6 +12,9 @@ use crate::output::count;
 /// The way to agree to a change.
 pub const REVIEW: &str = "run `assize join` to review the change, and to agree to it";
 
+/// The ways to end a split.
+pub const END_SPLIT: &str = "an admin ends the split with `assize group change`; if it remains, choose a branch by passing its newest link to `assize join`";
+
 /// The way to take an admin's key off a server.
 pub const HAND_OVER: &str =
     "make a laptop the admin instead, with `assize group draft --admin KEY --remove OLD-KEY`";

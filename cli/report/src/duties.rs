@@ -17,18 +17,13 @@ pub fn describe(duties: &Duties) -> Vec<String> {
     };
     let size = output::bytes(duties.seed_bytes);
     let keeps = match duties {
-        Duties { seeds: true, evicts: true, .. } => {
-            format!("the group's archives, and evicts others' builds beyond {size}")
+        Duties { seeds: true, .. } => {
+            format!("the group's archives, and evicts those of old sets beyond {size}")
         }
-        Duties { seeds: false, evicts: true, .. } => "only what you use".into(),
-        Duties { seeds: true, .. } => format!(
-            "the group's archives up to {size}, and deletes nothing until you set `seed.bytes`"
+        Duties { is_size_stated: true, .. } => "only what you use or build".into(),
+        Duties { .. } => format!(
+            "only what you use or build; once it is reachable, also the group's archives up to {size}"
         ),
-        Duties { seeds: false, .. } => {
-            format!(
-                "only what you use; once it is reachable, also the group's archives up to {size}"
-            )
-        }
     };
     let mut lines = vec![
         format!("group      {}, version {}", terms.name, terms.number),

@@ -13,6 +13,8 @@ pub mod agreement;
 pub mod bases;
 pub mod comparison;
 pub mod compat;
+#[doc(hidden)]
+pub mod conditions;
 mod context;
 pub mod disputes;
 #[doc(hidden)]

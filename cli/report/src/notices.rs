@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use node::lag::{Hindrance, Lag, Urgency};
 use node::machine::{
     error::extra::ExtraError,
     notice::{BuildReason, HiddenCommand, Notice, Omission},
@@ -202,6 +203,8 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::SetUpdate(update) => {
             return crate::updates::describe(update).into_iter().map(note).collect();
         }
+        Notice::Behind(lag) if lag.urgency.is_some() => risk(behind(lag)),
+        Notice::Behind(lag) => warning(behind(lag)),
         Notice::UselessDelay => {
             warning("the delay has no effect, because no new package set is waiting")
         }
@@ -254,4 +257,26 @@ pub fn build_reason(reason: &BuildReason) -> String {
         BuildReason::Unaccepted { step, verdict } => format!("`{step}` is {verdict}"),
         BuildReason::Undelivered(cause) => cause.to_string(),
     }
+}
+
+/// Says why a package comes from an earlier set.
+pub fn behind(Lag { attribute, version, hindrance, urgency }: &Lag) -> String {
+    let version = version.as_ref().map(|version| format!(" {version}")).unwrap_or_default();
+    let reason = match hindrance {
+        Hindrance::Votes { step, verdict } => format!("`{step}` is {verdict}"),
+        Hindrance::Failure(members) => {
+            format!("its build has failed for {}", output::list(members))
+        }
+        Hindrance::Evaluation(error) => format!("it cannot be evaluated: {error}"),
+    };
+    let risk = match urgency {
+        None => "",
+        Some(Urgency::Hurried) => {
+            "; the admins have skipped the usual delay, so you may miss a fix"
+        }
+        Some(Urgency::Overdue) => "; the new version is long overdue, so you may miss a fix",
+    };
+    format!(
+        "`{attribute}`{version} is from an earlier set, because the current version is not accepted: {reason}{risk}"
+    )
 }

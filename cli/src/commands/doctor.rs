@@ -13,8 +13,8 @@ use node::{
 };
 use platform::files::free_space;
 use report::{
+    conditions::{self, Condition, Kind},
     exit::{CliError, signing_hint},
-    file::DISK_FREE_MIN,
     output::{self, Style, bytes},
 };
 use serde::Serialize;
@@ -74,12 +74,7 @@ impl Doctor {
         let call = context.call();
         // The checks above have reported any broken file.
         checks.extend(network(&call).unwrap_or_default());
-        if let Some(stale) = group::staleness(&call)
-            && let Some(check) =
-                checks.iter_mut().find(|check| check.name == "group" && check.state == State::Good)
-        {
-            *check = stale;
-        }
+        add_conditions(&mut checks, &call);
         checks.extend(group::authority(&call).unwrap_or_default());
         let faulty = Vec::from_iter(faulty_programs(&call));
         checks.retain(|check| {
@@ -111,6 +106,39 @@ impl Doctor {
             }
         }
         Ok(if bad { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    }
+}
+
+/// Each condition replaces the good result with its name.
+fn add_conditions(checks: &mut Vec<Check>, call: &Call) {
+    let failed = Vec::from_iter(
+        checks.iter().filter(|check| check.state != State::Good).map(|check| check.name),
+    );
+    let has_broken_file = checks.iter().any(|check| check.state == State::Bad);
+
+    for Condition { kind, text, .. } in conditions::open_and_list(call) {
+        let name = match kind {
+            Kind::FullDisk | Kind::LowDisk => "disk",
+            Kind::Expired | Kind::Expiring | Kind::Split | Kind::NoQuorum | Kind::QuorumEnding => {
+                "group"
+            }
+            other => other.name(),
+        };
+        let is_reported = match kind {
+            Kind::Key | Kind::Expired => failed.contains(&name),
+            Kind::Store => has_broken_file,
+            _ => false,
+        };
+        if is_reported {
+            continue;
+        }
+
+        let (found, remedy) = text.split_once("; ").unwrap_or((&text, "see the node's log"));
+        let problem = Check::problem(State::Warning, name, found, remedy);
+        match checks.iter_mut().find(|check| check.name == name && check.state == State::Good) {
+            Some(good) => *good = problem,
+            None => checks.push(problem),
+        }
     }
 }
 
@@ -271,16 +299,7 @@ fn store(context: &Context) -> Vec<Check> {
         },
     }
     if let Some(free) = free_space(context.machine.home()) {
-        checks.push(if free >= DISK_FREE_MIN {
-            Check::good("disk", format!("{} free", bytes(free)))
-        } else {
-            Check::problem(
-                State::Warning,
-                "disk",
-                format!("{} free", bytes(free)),
-                "run `assize store gc` to free space",
-            )
-        });
+        checks.push(Check::good("disk", format!("{} free", bytes(free))));
     }
     checks
 }

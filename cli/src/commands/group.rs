@@ -221,7 +221,7 @@ fn review_draft(
             false,
             context.json,
             &format!(
-                "warning: you have already signed another version {}; if both get out, the group splits for ever",
+                "warning: you have already signed another version {}; if both get out, the group splits",
                 document.terms().number
             ),
         );

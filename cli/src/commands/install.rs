@@ -5,7 +5,10 @@ use std::{
     process::ExitCode,
 };
 
-use node::{machine::InstallRequest, shell::find_command};
+use node::{
+    machine::{InstallRequest, install::setbacks::Setbacks},
+    shell::find_command,
+};
 use platform::paths::Real as _;
 use protocol::name::Name;
 use report::{exit::CliError, output::hint};
@@ -56,7 +59,7 @@ impl Install {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let Self { attributes, file, root, name, program, installing } = self;
         let explain = if file.is_none() { super::info::search_hint } else { CliError::from };
-        let call = context.call();
+        let call = installing.building.for_programs(&context.call());
         let plan = call
             .plan_install(&InstallRequest { attributes, file, root, name, program })
             .map_err(explain)?;
@@ -97,7 +100,9 @@ fn check_path(context: &Context, bin: &Path, names: &[Name]) {
 ///
 /// Evaluates each project again, and looks for new releases. New versions of the built-in packages
 /// come with new versions of Assize, or of your group.
-/// If any program cannot be upgraded, nothing changes.
+///
+/// A package of your group keeps its last accepted version until the new one is accepted, and its
+/// failure does not stop the others. If a program from a project cannot be upgraded, nothing changes.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize upgrade", "assize upgrade lua"))]
 pub(crate) struct Upgrade {
@@ -111,11 +116,20 @@ pub(crate) struct Upgrade {
 
 impl Upgrade {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let call = context.call();
-        let plan = call.plan_upgrade(&self.names)?;
+        let call = self.installing.building.for_programs(&context.call());
+        let mut setbacks = Setbacks::Collected([].into());
+        let plan = call.plan_partial_upgrade(&self.names, &mut setbacks)?;
         let options = self.installing.approve(context, &plan)?;
-        print_switch(context, &call.install(plan, &options)?)?;
-        node::machine::group::updates::tell_waiting(&call)?;
-        Ok(ExitCode::SUCCESS)
+        print_switch(context, &call.install_partially(plan, &options, &mut setbacks)?)?;
+        node::machine::group::updates::tell_waiting(&context.call())?;
+
+        let mut code = ExitCode::SUCCESS;
+        for (name, error) in setbacks.into_errors() {
+            code = CliError::from(error)
+                .detail(format!("`{name}` stays as it is; `assize remove {name}` removes it"))
+                .complete_hint(&context.hints)
+                .report(context.json);
+        }
+        Ok(code)
     }
 }

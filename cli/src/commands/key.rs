@@ -78,7 +78,7 @@ pub(crate) enum KeyCommand {
     /// Replace the key with a new one
     ///
     /// The old key names its successor, so both count as one builder for everyone who trusts the old
-    /// key.
+    /// key. If it is your group's only admin, both keys sign a version that passes the role on.
     #[command(after_help = examples!("assize key rotate"))]
     Rotate {
         /// Use the Ed25519 key in ssh-agent that has this public key, instead of a new key
@@ -235,13 +235,26 @@ fn rotate(context: &Context, ssh_key: Option<&Path>) -> Result<(), CliError> {
     let _lock = keys.lock_rotation()?;
     let old = existing_key(context)?;
     let from = old.attester();
-    // If a rotation was interrupted after the succession, only the key files need to be updated.
-    let successor = match keys.successor()? {
-        Some(next) if store.head(&from)?.has_ended() => next,
-        _ => name_successor(context, &store, old, chosen)?,
+    let is_admin = context.call().must_pass_role(from)?;
+
+    // An interrupted rotation goes on with the key that it has already named.
+    let admins =
+        context.machine.group()?.map(|group| group.terms().admins.clone()).unwrap_or_default();
+    let new = match keys.successor()? {
+        Some(next) if store.head(&from)?.has_ended() || admins.contains(&next.attester()) => next,
+        _ => name_successor(context, &store, old.clone(), chosen)?,
+    };
+    let successor = new.attester();
+    if is_admin {
+        let version = context.call().pass_role(old, new)?;
+        context.tell(&format!(
+            "version {} of the group makes the new key its admin",
+            version.terms().number
+        ));
+        super::join::tell_how_to_publish(context, &version);
     }
-    .attester();
     keys.succeed()?;
+
     if context.json {
         return Ok(output::json("rotate", &serde_json::json!({ "from": from, "to": successor }))?);
     }
@@ -279,13 +292,13 @@ fn name_successor(
     }
     let consent = new.try_sign(Signed::Succession, &succession(&from, &successor))?;
     // If the old key was protected, protect the new key too.
-    let new = match new {
+    let stored = match &new {
         KeyFile::Plain(_) if !is_plain => {
-            new.encrypt(&node::machine::passphrase_line(&passphrase(true)?))?
+            new.clone().encrypt(&node::machine::passphrase_line(&passphrase(true)?))?
         }
-        _ => new,
+        _ => new.clone(),
     };
-    context.machine.keys().prepare_successor(&new)?;
+    context.machine.keys().prepare_successor(&stored)?;
     if counts {
         attester.append(store, Body::Succeed { successor, consent })?;
         context.tell_if_not_sent();

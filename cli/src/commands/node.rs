@@ -2,8 +2,10 @@
 
 mod alerts;
 pub(super) mod chores;
+mod courier;
 mod start;
 mod status;
+mod troubles;
 
 use std::{
     net::SocketAddr,
@@ -122,7 +124,8 @@ pub(crate) struct Run {
 impl NodeCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         match self {
-            Self::Run(run) => run.run(context),
+            // A package manager may replace or remove the executable while the node runs.
+            Self::Run(run) => run.run(&context.with_call(context.call().with_own_image()?)),
             Self::Start(run) => run.start(context),
             Self::Status => status::print(context),
             Self::Stop => stop(context),
@@ -136,6 +139,7 @@ impl Run {
         if self.dies_with_parent {
             process::die_with_parent();
         }
+        platform::heap::share_between_threads();
         let configured = context.machine.config()?;
         let config = self.network_config(configured.network)?;
         let settings = context.machine.node_settings()?;
@@ -157,11 +161,7 @@ impl Run {
         // as SIGTERM does.
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let ran = runtime.block_on(async {
-            let (write, home) = (event_writer(&log), store.home().to_owned());
-            let on_event = move |event| {
-                chores::note_restart(&home, &event);
-                write(event);
-            };
+            let on_event = event_writer(&log);
             let driver =
                 Driver::new(store.clone(), &config, &peers, own, on_event)?.with_builder(builder);
             settings.relay_rate.inspect(|rate| driver.limit_relay(*rate));
@@ -178,7 +178,7 @@ impl Run {
             stop_on_signal(commands.clone())?;
             tokio::spawn(notify_watchdog(commands.clone()));
             self.push.iter().try_for_each(|place| super::push::Push::remember(place, context))?;
-            let chores = chores::spawn(context, &store, &log);
+            let chores = chores::spawn(context, &store, &log, driver.vitals());
             let watches = watch.is_some();
             let monitor = Monitor::with_call(context.call(), store.clone());
             if let Some(watch) = watch {

@@ -54,7 +54,7 @@ impl Outdated {
         names.retain(|name| installed.contains_key(name) || !is_pinned(name));
         let (programs, is_complete) = match names.is_empty() && !self.names.is_empty() {
             true => (Vec::new(), true),
-            false => call.outdated(&names)?,
+            false => call.with_earlier_sets(true).outdated(&names)?,
         };
         let mut rows = Vec::from_iter(programs.into_iter().map(|program| Row {
             name: program.name.to_string(),

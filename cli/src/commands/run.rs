@@ -132,7 +132,7 @@ impl Run {
         grants: &mut Grants,
     ) -> Result<(String, Compiled), CliError> {
         let store;
-        let call = context.call();
+        let call = self.building.for_programs(&context.call());
         let package = if self.attribute.starts_with("act:") {
             store = context.machine.store()?;
             call.accepted_package(&store, &self.attribute)?

@@ -115,7 +115,7 @@ impl Shell {
     /// Creates the commands. Closes the store before returning.
     fn prepare(&self, context: &Context, typed: &[String]) -> Result<(PathBuf, File), CliError> {
         let mut plan = InstallPlan::default();
-        let call = context.call();
+        let call = self.installing.building.for_programs(&context.call());
         for attribute in &self.attributes {
             let planned = call.plan_lending(&mut plan, &self.project.get(), attribute);
             planned.map_err(CliError::from).map_err(|error| match error.code {

@@ -40,8 +40,9 @@ pub(crate) enum StoreCommand {
     },
     /// Remove archives that are not pinned or installed, and old logs and cache entries
     ///
-    /// A cache entry is kept until it has been unused for 30 days. Waits until no other command is
-    /// using the store.
+    /// A member or a seed also keeps the outputs and the sources of its group's current, waiting and
+    /// recent sets. A cache entry is kept until it has been unused for 30 days. Waits until no other
+    /// command is using the store.
     #[command(after_help = examples!("assize store gc --dry-run", "assize store gc --older-than 30"))]
     Gc {
         /// Only show what would be removed
@@ -287,7 +288,12 @@ fn verify(context: &Context, store: &Arc<Store>, repair: bool) -> Result<ExitCod
     ))
 }
 
-fn gc(context: &Context, store: &Store, dry_run: bool, days: Option<u32>) -> Result<(), CliError> {
+fn gc(
+    context: &Context,
+    store: &Arc<Store>,
+    dry_run: bool,
+    days: Option<u32>,
+) -> Result<(), CliError> {
     let older_than = days.map(|days| Duration::from_secs(u64::from(days) * 24 * 3600));
     let waiting = || {
         context.tell("waiting for other commands to end; run `assize status` to see their builds");
@@ -298,7 +304,16 @@ fn gc(context: &Context, store: &Store, dry_run: bool, days: Option<u32>) -> Res
         }
         true
     };
-    let options = GcOptions { dry_run, keep: BTreeSet::new(), older_than };
+    // This command must also free the disk of a store whose index or settings are broken.
+    let keep = node::machine::group::duties::owed_archives(&context.call().unattended(), store)
+        .unwrap_or_else(|error| {
+            let cause = CliError::from(error).summary().0;
+            context.tell(&output::plain(&format!(
+                "warning: the group's archives are kept as they were last marked: {cause}"
+            )));
+            BTreeSet::new()
+        });
+    let options = GcOptions { dry_run, keep, older_than };
     let report = store.gc_or_wait(&options, waiting)?;
     let cached = context.machine.cache().sweep(older_than, dry_run)?;
     let all = report.nar_bytes + report.logs.bytes + cached.bytes;

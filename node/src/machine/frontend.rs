@@ -14,6 +14,7 @@ use trust::{group::Document, verdict::Verdict};
 use super::notice::{BuildReason, Notice, Recipe};
 use crate::{
     compat::{self, MigrationError},
+    lag::Lag,
     realise::{self, Observer},
     release::Judged,
     schedule::Counts,
@@ -86,6 +87,12 @@ pub trait Frontend: Send + Sync {
     /// Runs the recipe of a missing compiler, if the user agrees.
     #[doc(hidden)]
     fn offer_recipe(&self, _recipe: &Recipe) {}
+
+    /// Returns `true` if the user takes an earlier version of a package, although it may lack a fix.
+    #[doc(hidden)]
+    fn accepts_lag(&self, _lag: &Lag) -> bool {
+        false
+    }
 
     /// Returns `false` if the user declines a build with this CPU time, which they have not asked for.
     #[doc(hidden)]

@@ -9,4 +9,5 @@ pub mod pinning;
 pub(crate) mod planning;
 pub(crate) mod programs;
 pub(crate) mod saved_bills;
+pub mod setbacks;
 pub(crate) mod tool_sets;

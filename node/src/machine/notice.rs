@@ -12,7 +12,8 @@ use trust::verdict::Verdict;
 
 use super::Error;
 use crate::{
-    namesake::Namesake, realise::RealiseError, set_updates::SetUpdate, setup::Setup, trails::Fault,
+    lag::Lag, namesake::Namesake, realise::RealiseError, set_updates::SetUpdate, setup::Setup,
+    trails::Fault,
 };
 
 /// Something that the user should know, and that does not make an operation fail. All texts may
@@ -158,6 +159,8 @@ pub enum Notice<'n> {
     },
     /// The group has a new package set, which may still be waiting.
     SetUpdate(&'n SetUpdate),
+    /// A package comes from an earlier set.
+    Behind(&'n Lag),
     /// A draft has a delay, but no new package set.
     UselessDelay,
     /// A draft makes a private group public through this mirror.

@@ -1,8 +1,10 @@
 //! The terms of a [`Call`], and the ways to derive a call with other terms.
 
 use std::{
+    collections::BTreeMap,
     path::PathBuf,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use serde_json::Value;
@@ -37,8 +39,22 @@ pub(crate) struct Request {
     pub(crate) mirror_copy: Option<PathBuf>,
     /// The time at which operations fail with [`super::Error::TimeUp`].
     pub(crate) deadline: Option<Instant>,
+    /// Returns `true` once nobody wants the result any more, which acts like the deadline.
+    pub(crate) is_withdrawn: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
+    /// The project that was chosen for each of the group's packages, if an earlier set may stand in.
+    pub(crate) chosen_sets: Option<Arc<Mutex<BTreeMap<String, PathBuf>>>>,
     /// The last answers of the mirrors and nodes. Requests that ask for the same feeds share them.
     pub(crate) contact: Arc<Mutex<Option<Contact>>>,
+}
+
+impl Request {
+    /// Completes when [`Request::is_withdrawn`] says so.
+    pub(super) async fn withdrawal(&self) {
+        let Some(is_withdrawn) = &self.is_withdrawn else { return std::future::pending().await };
+        while !is_withdrawn() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
 }
 
 #[doc(hidden)]
@@ -77,6 +93,18 @@ impl Call {
     /// `options` apply to the outputs that evaluations read.
     pub fn with_reading(&self, options: BuildOptions) -> Self {
         self.with(|request| request.reading = options)
+    }
+
+    /// With `is_allowed`, a package of the group means its last accepted version.
+    pub fn with_earlier_sets(&self, is_allowed: bool) -> Self {
+        self.with(|request| request.chosen_sets = is_allowed.then(Arc::default))
+    }
+
+    /// Returns a call whose workers run this process's own image, even after its file has gone.
+    pub fn with_own_image(&self) -> std::io::Result<Self> {
+        let mut call = self.clone();
+        call.machine.workers = platform::process::own_executable()?;
+        Ok(call)
     }
 
     pub fn with_frontend(&self, frontend: Arc<dyn Frontend>) -> Self {

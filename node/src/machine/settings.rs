@@ -102,8 +102,7 @@ impl Machine {
     #[doc(hidden)]
     pub fn settings(&self) -> Result<(&Path, Settings)> {
         let read = |path| {
-            Config::settings(&self.paths.executable, self.cache(), path)
-                .map_err(|error| failed(path, error))
+            Config::settings(&self.workers, self.cache(), path).map_err(|error| failed(path, error))
         };
         let mut path = self.config_file();
         let mut settings = read(path)?;

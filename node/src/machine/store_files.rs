@@ -94,7 +94,7 @@ impl Machine {
     }
 
     pub fn builder(&self, store: &Arc<Store>) -> Builder {
-        Builder::new(store.clone(), self.cache(), &self.paths.executable)
+        Builder::new(store.clone(), self.cache(), &self.workers)
     }
 
     /// Returns the installed programs, after checking that no other user can change them.

@@ -193,7 +193,8 @@ class Groups(LabCase):
         kept = [seed.json(f"build -f set {arguments}")[0]["nar"] for arguments in ("own --share", "secret")]
         packages = "{ big: filled('big'), small: text('small', '%d') }"
         self.lab.write_set(packages % 0, big=2)
-        seed.configure("{ seed: { bytes: 7 * 1024 * 1024 } }")
+        # That is room for the three sets, which a seed never evicts, and for one output.
+        seed.configure("{ seed: { bytes: 9 * 1024 * 1024 } }")
         seed.join(self.lab.found(alice, [alice]))
         seed.start()
         until(lambda: seed.can("fetch --offline big small"))
@@ -204,7 +205,7 @@ class Groups(LabCase):
             alice.run("group change --packages set --delay 0s --yes")
             newest = alice.json("build big")[0]["nar"]
             until(lambda nar=newest: seed.has(nar))
-            self.assertLessEqual(seed.json("store df")["archives"]["bytes"], 7 << 20)
+            self.assertLessEqual(seed.json("store df")["archives"]["bytes"], 9 << 20)
         self.assertTrue(all(map(seed.has, kept)))
         self.assertFalse(seed.has(oldest))
-        self.assertTrue(alice.has(oldest), "a store without a stated size loses nothing")
+        self.assertTrue(alice.has(oldest), "a store within its size loses nothing")

@@ -12,6 +12,7 @@ use node::{
     cache::Cache,
     fetch::{Config, logins::Logins},
     judgement::TrustState,
+    lag::is_hurried,
     mirror::{Destination, Fault, Mirrors, Wanted, diskless, excerpt::is_valid_index},
 };
 use protocol::{
@@ -56,6 +57,7 @@ pub(crate) fn result(kind: &str, list: &[u8]) -> String {
     match kind {
         "home" => sign(&root.join("a"), &store, &chosen),
         "members" => count_members(root, &store, chosen),
+        "branches" => compare_branches(root, chosen),
         _ => ask(root, &store, chosen),
     }
 }
@@ -66,11 +68,29 @@ fn ingest(store: &Store, file: &[u8]) {
         .unwrap();
 }
 
+fn read_chain(directory: &Path, chosen: Document) -> Chain {
+    let files = (2..).map_while(|number: u64| fs::read(directory.join(number.to_string())).ok());
+    Chain::from_versions(chosen, files.map(|file| Document::parse(&file).unwrap()), 0).unwrap()
+}
+
+fn compare_branches(root: &Path, chosen: Document) -> String {
+    let own = read_chain(&root.join("group"), chosen.clone());
+    let rival = read_chain(&root.join("rival"), chosen);
+
+    let agreed =
+        rival.agreed_after_switch(&own, own.current()).map_or(0, |version| version.terms().number);
+    let hurried = own.versions().windows(2).filter(|pair| {
+        is_hurried(
+            pair[1].packages(u64::MAX).nar,
+            &pair[0].terms().packages,
+            &pair[1].terms().packages,
+        )
+    });
+    format!("ok\nagreed {agreed}\nhurried {}", hurried.count())
+}
+
 fn count_members(root: &Path, store: &Arc<Store>, chosen: Document) -> String {
-    let mut chain = Chain::new(chosen, 0).unwrap();
-    for file in (2..).map_while(|number| fs::read(root.join(format!("group/{number}"))).ok()) {
-        chain.adopt(Document::parse(&file).unwrap(), 0).unwrap();
-    }
+    let chain = read_chain(&root.join("group"), chosen);
     let (cache, group) = (Cache::new(store.home()), chain.current());
     let trust = TrustState::new(store.clone(), group.members().clone(), None, None).unwrap();
 

@@ -100,7 +100,7 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
             let feed = Vec::from_iter(protocol::evidence::read(&bytes).unwrap().map(statement));
             return Some(format!("ok\n{}", blake3::hash(&node::mirror::index::write(&feed))));
         }
-        "mirror" | "home" | "excerpt" | "members" => {
+        "mirror" | "home" | "excerpt" | "members" | "branches" => {
             return Some(mirror_vectors::result(kind, &bytes));
         }
         "swarm" | "heads" | "pass" | "link" => return Some(swarm_vectors::result(kind, &bytes)),

@@ -14,6 +14,7 @@ import sys
 from functools import cache
 from pathlib import Path
 
+import branches
 import builds
 import curve
 import envelopes
@@ -87,6 +88,7 @@ READERS = {
     "feed": lambda data: ["ok", blake3(groups.index(data)).hex()],
     "mirror": lambda data: mirrors.Client(data).result(),
     "members": members.result,
+    "branches": branches.result,
     "home": mirrors.home,
     "excerpt": mirrors.excerpt,
     "roster": roster,

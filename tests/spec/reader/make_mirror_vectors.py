@@ -1,4 +1,4 @@
-"""Creates the test vectors of SPEC §24.3 to §25 with the reader's encoder. The vectors are committed.
+"""Creates the test vectors of SPEC §24.2 to §25 with the reader's encoder. The vectors are committed.
 
 Each result is stated here, not computed. `ASSIZE_BLESS=1` adds the messages for the rejected vectors.
 """
@@ -227,5 +227,42 @@ def approvals() -> None:
     case("nodes", chain("abc", "ab"), 1, 1, a=[members.NODE], b=[members.NODE, ZEROS], c=[members.NODE])
 
 
-for make in (acknowledgements, clients, homes, excerpts, approvals):
+def branches() -> None:
+    def branch(directory: str, changes: list[dict[str, Any]]) -> Files:
+        """Each version changes some fields of the one before it. Its old and its new admins sign it."""
+        files, last = {}, FIRST
+        for number, change in enumerate(changes, start=2):
+            old = json.loads(groups.sections(last)[0])
+            new = old | {"number": number, "previous": group_id(last), "first": ONE} | change
+            signers = [key for key in (ADMIN, SECRET) if key_text(curve.public(key)) in old["admins"] + new["admins"]]
+            first, *others = (signed(new, signer) for signer in signers)
+            files[f"{directory}/{number}"] = last = first + b"".join(copy.split(b"\n\n")[1] for copy in others)
+        return files
+
+    def case(name: str, own: list[Any], rival: list[Any], agreed: int = 0, hurried: int = 0) -> None:
+        files = {"chosen": FIRST} | branch("group", own) | branch("rival", rival)
+        write(f"branch/ok_{name}.branches", files, f"agreed {agreed}\nhurried {hurried}\n")
+
+    other, handed_over = {"name": "other"}, {"admins": [key_text(MEMBER)]}
+    strict, usual = ({"policy": {"rule": "m", "fresh": fresh}} for fresh in ("2 days", "7 days"))
+    case("same_length", [{}], [other])
+    case("longer", [{}], [other, {}], 3)
+    case("former_admin", [handed_over], [other, {}])
+    case("admins_of_both", [handed_over], [other, handed_over], 3)
+    case("rule_taken_back", [strict], [other, {}])
+    case("rule_repeated", [strict], [other, strict], 3)
+    case("new_rule", [{}], [strict, {}], 1)
+    case("rule_from_before_the_split", [strict, usual], [strict, other, {}])
+
+    def sets(time: int, is_waiting: bool) -> dict[str, Any]:
+        old = json.loads(groups.sections(FIRST)[0])["packages"][0]
+        return {"packages": [old] * is_waiting + [old | {"nar": id_text("nar", SECRET), "from": time}]}
+
+    case("set_postponed_and_due", [sets(9, True), sets(20, True), sets(20, False)], [])
+    case("set_without_delay", [sets(9, False)], [], hurried=1)
+    case("set_brought_forward", [sets(9, True), sets(5, True)], [], hurried=1)
+    case("set_declared_urgent", [sets(9, True), sets(12, False)], [], hurried=1)
+
+
+for make in (acknowledgements, clients, homes, excerpts, approvals, branches):
     make()

@@ -28,8 +28,7 @@ impl From<&GroupError> for CliError {
             GroupError::Threshold { .. } => {
                 with(Code::Key).hint("ask more admins to run `assize group sign FILE`")
             }
-            GroupError::Fork(_) => with(Code::Disputed)
-                .hint("ask the admins for a new link, and run `assize group leave` first"),
+            GroupError::Fork(_) => with(Code::Disputed).hint(crate::agreement::END_SPLIT),
             GroupError::Expired(_) => with(Code::Pending)
                 .hint("check your clock; if it is right, ask the admins for a new version"),
             GroupError::Field { field: "expires", .. } => with(Code::Policy)

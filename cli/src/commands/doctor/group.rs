@@ -5,14 +5,6 @@ use report::{agreement, exit::CliError};
 
 use super::{Check, State};
 
-/// Returns a warning if the group has too few fresh members to accept anything.
-pub(super) fn staleness(call: &Call) -> Option<Check> {
-    let trust = call.standing(&call.machine.store().ok()?).ok()??.trust;
-    let found = "too few members have signed recently, so nothing is accepted";
-    (!trust.policy().has_quorum(trust.voters()))
-        .then(|| Check::problem(State::Warning, "group", found, "run `assize group show`"))
-}
-
 pub(super) fn authority(call: &Call) -> Result<Vec<Check>, CliError> {
     let machine = &call.machine;
     let Some(standing) = call.standing(&machine.store()?)? else { return Ok(Vec::new()) };

@@ -1,26 +1,27 @@
 //! Repeats the duties of a running node, and logs their results.
 
 use std::{
-    collections::BTreeSet,
-    path::Path,
+    collections::{BTreeMap, BTreeSet},
     pin::Pin,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use node::{
-    driver::{NodeEvent, restart::RESTARTED},
+    driver::NodeEvent,
     machine::{
         Error, Event, Frontend, Reach,
         group::{
-            duties::{Follower, Lookout, Seeded, Seeder, Worked, Worker},
+            duties::{Follower, Keeper, Kept, Lookout, Worked, Worker},
             pushing,
         },
         notice::Notice,
     },
-    records::Records,
+    net::vitals::Vitals,
 };
+use platform::files::{ChangeStamp, change_stamp};
 use report::{
+    conditions::{Condition, Kind},
     exit::CliError,
     network::Log,
     notices::{self, Weight},
@@ -32,11 +33,18 @@ use tokio::{sync::watch, task::JoinSet, time::timeout};
 use tracing::{debug, info};
 use trust::turns::Duty;
 
-use super::alerts;
+use super::{
+    alerts,
+    courier::{Courier, NOT_DELIVERED},
+    troubles::{self, Troubles},
+};
 use crate::{commands::push::Push, context::Context, passphrase};
 
 /// Interval at which an idle chore looks for work.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
+
+/// Interval at which an idle chore takes a step although the [`Pulse`] has not changed.
+const QUIET_PAUSE: Duration = Duration::from_secs(10);
 
 /// The pause between two pieces of work, in which garbage can be collected.
 const BUSY_PAUSE: Duration = Duration::from_millis(30);
@@ -52,6 +60,9 @@ const WARNINGS_MAX: usize = 1024;
 
 const BUILDS_NOTHING: &str = "this member builds nothing";
 const GETS_NO_VOTE: &str = "gets no vote from this member";
+
+const MEND_SET: &str =
+    "if the package is at fault, an admin must mend it with `assize group change --packages`";
 
 /// The result of one step of a chore, which decides the pause before the next one.
 enum Pace {
@@ -74,28 +85,34 @@ struct Shared {
     context: Context,
     store: Arc<Store>,
     background: Arc<Background>,
+    vitals: Vitals,
+    troubles: Troubles,
+}
+
+/// A value that is cheap to take, and changes with nearly everything that gives a chore work.
+#[derive(PartialEq)]
+struct Pulse {
+    revision: Option<[u8; 32]>,
+    news: u64,
+    /// The store's directory changes whenever one of its small files is replaced.
+    files: [Option<ChangeStamp>; 3],
+}
+
+/// The state of the chore that builds.
+#[derive(Default)]
+struct Building {
+    worker: Worker,
+    /// The last failure of each package.
+    failures: BTreeMap<String, Condition>,
 }
 
 /// The front end of the chores, which writes to the log and never prompts.
 struct Background {
     log: Arc<Mutex<Log>>,
     warned: Mutex<BTreeSet<String>>,
+    /// The compiler that the last build has lacked.
+    compiler: Mutex<Option<Condition>>,
     is_stopping: watch::Sender<bool>,
-}
-
-/// Returns the file with the current failure of each chore.
-pub(super) fn troubles(home: &Path) -> Records {
-    Records(home.join("troubles.json"))
-}
-
-/// Shows a restart of the network in the node's status, until the node is started again.
-pub(super) fn note_restart(home: &Path, event: &NodeEvent) {
-    if let NodeEvent::Warning { message } = event
-        && message.starts_with(RESTARTED)
-    {
-        // The log has the message even if the disk is full.
-        let _ = troubles(home).change(|all| all.insert(RESTARTED.into(), message.clone()));
-    }
 }
 
 /// Returns `true` if a warning in the log says that a member cannot build one package, or any.
@@ -103,26 +120,33 @@ pub(crate) fn is_failed_build(warning: &str) -> bool {
     warning.starts_with(BUILDS_NOTHING) || warning.contains(GETS_NO_VOTE)
 }
 
-pub(super) fn spawn(context: &Context, store: &Arc<Store>, log: &Arc<Mutex<Log>>) -> Chores {
-    let _ = std::fs::remove_file(troubles(store.home()).0);
+pub(super) fn spawn(
+    context: &Context,
+    store: &Arc<Store>,
+    log: &Arc<Mutex<Log>>,
+    vitals: Vitals,
+) -> Chores {
+    let troubles = Troubles::new(store.home());
     let background = Arc::new(Background {
         log: log.clone(),
         warned: Mutex::default(),
+        compiler: Mutex::default(),
         is_stopping: watch::Sender::new(false),
     });
     let context = context.with_call(context.call().with_frontend(background.clone()));
     let mut chores = Chores {
-        shared: Arc::new(Shared { context, store: store.clone(), background }),
+        shared: Arc::new(Shared { context, store: store.clone(), background, vitals, troubles }),
         tasks: JoinSet::new(),
     };
     chores.repeat("the votes of this machine become stale", (), |shared, ()| shared.stay_fresh());
     chores.repeat("this node gets no updates from the group", Follower::default(), Shared::follow);
-    chores.repeat(BUILDS_NOTHING, Worker::default(), Shared::build);
-    chores.repeat("this node keeps nothing for the group", Seeder::default(), Shared::seed);
+    chores.repeat(BUILDS_NOTHING, Building::default(), Shared::build);
+    chores.repeat("this node keeps nothing for the group", Keeper::default(), Shared::keep);
     chores.repeat("the mirror gets no updates", None, Shared::push);
     chores.repeat("dissent may go unnoticed", Lookout::default(), Shared::look_out);
-    chores.repeat("alerts are not delivered", (), |shared, ()| {
-        alerts::deliver(&shared.context.machine).map(|()| Pace::Idle)
+    chores.repeat(NOT_DELIVERED, Courier::new(), |shared, courier| {
+        shared.check_surroundings();
+        courier.step(&shared.context.call(), &shared.store).map(|()| Pace::Idle)
     });
     chores
 }
@@ -139,21 +163,25 @@ impl Chores {
         let runtime = tokio::runtime::Handle::current();
         self.tasks.spawn_blocking(move || {
             let mut pause = Duration::ZERO;
-            let mut trouble = None;
+            let mut idle_at = None;
+            let mut begun = Instant::now();
             while runtime.block_on(timeout(pause, shared.background.interruption())).is_err() {
-                let begun = Instant::now();
+                let pulse = Some(shared.pulse());
+                if pulse == idle_at && begun.elapsed() < QUIET_PAUSE {
+                    continue;
+                }
+
+                begun = Instant::now();
                 let result = step(&shared, &mut state);
+                idle_at = pulse.filter(|_| matches!(result, Ok(Pace::Idle)));
                 pause = match result {
                     Ok(Pace::Busy) => BUSY_PAUSE,
                     Ok(Pace::Resting) => (begun.elapsed() * 4).clamp(RESTING_PAUSE, PAUSE_MAX),
                     Ok(Pace::Idle) => (begun.elapsed() * 2).clamp(IDLE_PAUSE, PAUSE_MAX),
                     Err(_) => (pause * 2).clamp(IDLE_PAUSE, PAUSE_MAX),
                 };
-                let new = result.err().map(|error| describe(effect, &error));
-                if new != trouble && !*shared.background.is_stopping.borrow() {
-                    shared.set_trouble(effect, new.clone());
-                    trouble = new;
-                }
+                shared
+                    .report(effect, result.err().map(|error| describe(Kind::Duty, effect, &error)));
             }
         });
     }
@@ -165,26 +193,50 @@ impl Chores {
     }
 }
 
-fn describe(effect: &str, error: &CliError) -> String {
-    match error.summary() {
-        (reason, Some(hint)) => format!("{effect}: {reason}; {hint}"),
-        (reason, None) => format!("{effect}: {reason}"),
-    }
+fn describe(kind: Kind, effect: &str, error: &CliError) -> Condition {
+    let (reason, hint) = error.summary();
+    Condition::new(kind, format!("{effect}: {reason}"), hint.unwrap_or("run `assize doctor`"))
+        .about(effect)
 }
 
 impl Shared {
-    /// Logs a failure, and shows it in the node's status until it is replaced with `None`.
-    fn set_trouble(&self, subject: &str, trouble: Option<String>) {
-        let file = troubles(self.store.home());
-        if file.read::<String>().is_ok_and(|all| all.get(subject) == trouble.as_ref()) {
+    /// Replaces the conditions of one source, and logs the new ones.
+    fn report(&self, source: &'static str, conditions: impl IntoIterator<Item = Condition>) {
+        if *self.background.is_stopping.borrow() {
             return;
         }
-        trouble.iter().for_each(|text| self.background.write_warning(text));
-        // The log has the message even if the disk is full.
-        let _ = file.change(|all| match trouble {
-            Some(text) => all.insert(subject.into(), text),
-            None => all.remove(subject),
-        });
+        for text in self.troubles.set(source, Vec::from_iter(conditions)) {
+            self.background.write_warning(&text);
+        }
+    }
+
+    fn pulse(&self) -> Pulse {
+        let machine = &self.context.machine;
+        let keys = machine.keys().path().with_file_name("");
+        Pulse {
+            // The chores themselves report an index that cannot be read.
+            revision: self.store.revision().ok().flatten(),
+            news: self.vitals.news(),
+            files: [machine.home(), machine.config_file(), &keys]
+                .map(|path| change_stamp(path).ok()),
+        }
+    }
+
+    fn check_surroundings(&self) {
+        let faults = self.vitals.faults();
+        self.report(
+            "network",
+            faults.iter().map(|(fault, cause)| troubles::from_fault(*fault, cause)),
+        );
+
+        let present = change_stamp(&self.context.machine.paths().executable).ok();
+        let running = platform::process::own_executable().and_then(|path| change_stamp(&path)).ok();
+        let is_replaced = present.is_none() || present != running;
+        let fact = "the executable was replaced or removed, and the node still runs the old one";
+        self.report(
+            "executable",
+            is_replaced.then(|| Condition::new(Kind::Executable, fact, "restart the node")),
+        );
     }
 
     /// Keeps this machine's votes fresh (SPEC §10.8).
@@ -213,9 +265,27 @@ impl Shared {
         Ok(Pace::Idle)
     }
 
-    fn build(&self, worker: &mut Worker) -> Step {
-        let worked = worker.step(&self.context.call(), &self.store)?;
-        let Some(Worked { attribute, duty, result, left }) = worked else { return Ok(Pace::Idle) };
+    fn build(&self, building: &mut Building) -> Step {
+        let worked = building.worker.step(&self.context.call(), &self.store)?;
+        let pace = if worked.is_some() { Pace::Busy } else { Pace::Idle };
+        if let Some(worked) = worked {
+            self.note_build(building, worked);
+            self.vitals.add_news();
+        }
+
+        let unfinished = building.worker.unfinished();
+        building.failures.retain(|attribute, _| unfinished.contains(attribute.as_str()));
+        self.report("packages", building.failures.values().cloned());
+        Ok(pace)
+    }
+
+    fn note_build(
+        &self,
+        building: &mut Building,
+        Worked { attribute, duty, result, left }: Worked,
+    ) {
+        let compiler =
+            self.background.compiler.lock().unwrap_or_else(PoisonError::into_inner).take();
         let name = protocol::plain::escape_line(&attribute);
         let reason = match duty {
             Duty::Share => "as this member's share",
@@ -225,26 +295,32 @@ impl Shared {
         let effect = format!("`{name}` {GETS_NO_VOTE}");
         match result {
             Ok(()) => {
-                self.set_trouble(&effect, None);
+                if !building.worker.has_failed(&attribute) {
+                    building.failures.remove(&attribute);
+                }
                 self.background.write("built", &format!("built `{name}` {reason}; {left} left"));
             }
             Err(Error::Interrupted) => {}
-            Err(error) => self.set_trouble(&effect, Some(describe(&effect, &error.into()))),
+            Err(Error::TimeUp) => {
+                self.background.write("stopped", &format!("stopped `{name}`, because it was withdrawn, or the `watch` settings leave no time"));
+            }
+            Err(error) => {
+                let mut failure = describe(Kind::Package, &effect, &error.into());
+                failure.text += &format!("; {MEND_SET}");
+                building.failures.insert(attribute, compiler.unwrap_or(failure));
+            }
         }
-        Ok(Pace::Busy)
     }
 
-    fn seed(&self, seeder: &mut Seeder) -> Step {
-        let seeded = seeder.step(&self.context.call(), &self.store)?;
-        let Some(Seeded { downloaded, evicted, left_out }) = seeded else { return Ok(Pace::Idle) };
-        debug!(downloaded, evicted, left_out, "compared the store with the group's packages");
+    fn keep(&self, keeper: &mut Keeper) -> Step {
+        let kept = keeper.step(&self.context.call(), &self.store)?;
+        let Some(kept @ Kept { downloaded, evicted, .. }) = kept else { return Ok(Pace::Idle) };
+        debug!(downloaded, evicted, "compared the store with the group's packages");
         if evicted > 0 {
             self.background
                 .write("evicted", &format!("evicted {}", output::count(evicted, "archive")));
         }
-        let lack =
-            "there is no room for all archives of the group; raise `seed.bytes`, or free the disk";
-        self.set_trouble("room", (left_out > 0).then(|| lack.into()));
+        self.report("archives", troubles::from_upkeep(&kept));
         Ok(if downloaded > 0 { Pace::Busy } else { Pace::Idle })
     }
 
@@ -304,6 +380,16 @@ impl Background {
 
 impl Frontend for Background {
     fn notice(&self, notice: Notice<'_>) {
+        if let Notice::MissingCompiler { argument, .. } = notice {
+            let fact = format!("a package {GETS_NO_VOTE}, because a compiler is missing");
+            let missing = Condition::new(
+                Kind::Compiler,
+                fact,
+                format!("run `assize bootstrap {argument}`, and restart the node"),
+            );
+            *self.compiler.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some(missing.about(argument));
+        }
         for message in notices::describe(&notice) {
             if let Notice::SetUpdate(_) = notice {
                 self.write("groupChanged", &message.text);

@@ -2,37 +2,39 @@
 
 use std::process::ExitCode;
 
-use node::{
-    Machine, control::NodeClient, driver::NodeStatus, machine::group::duties::Duties, net::tickets,
+use node::{Machine, control::NodeClient, driver::NodeStatus, machine::group::duties::Duties};
+use report::{
+    conditions::{self, Condition, Kind},
+    exit::CliError,
+    network, output,
 };
-use report::{exit::CliError, network, output};
 use serde_json::json;
 
-use super::{alerts, chores};
 use crate::context::Context;
 
 /// Maximum number of disagreements in the text.
 const ALERTS_SHOWN_MAX: usize = 10;
-
-const MOVED: &str = "the group lists this node at another address; an admin must pass the ticket from \
-                     `assize peer invite` to `assize group change --node`";
 
 pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
     let machine = &context.machine;
     let node = NodeClient::connect(machine.home())?;
     let call = context.call();
     let status = call.block_on(async move { node.status().await })??;
-    let alerts::Open { texts: alerts, disagreements } = alerts::open(machine.home())?;
-    let mut troubles =
-        Vec::from_iter(chores::troubles(machine.home()).read_or_discard::<String>()?.into_values());
-    if machine.group().unwrap_or_default().is_some_and(|group| tickets::has_moved(&group, &status))
-    {
-        troubles.push(MOVED.into());
-    }
+    let all = conditions::open_and_list(&call);
+    let texts = |needs_decision| {
+        let chosen =
+            all.iter().filter(|condition| condition.kind.needs_decision() == needs_decision);
+        Vec::from_iter(chosen.map(|condition| &condition.text))
+    };
+    let alerts = texts(true);
+    let troubles = texts(false);
+    let disagreements = all.iter().filter(|condition| condition.kind == Kind::Dissent).count();
+
     if context.json {
         let mut data = json!(status);
         data["alerts"] = json!(alerts);
         data["warnings"] = json!(troubles);
+        data["conditions"] = all.iter().map(to_json).collect();
         output::json("status", &data)?;
         return Ok(ExitCode::SUCCESS);
     }
@@ -50,6 +52,10 @@ pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
         ));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn to_json(Condition { kind, text, .. }: &Condition) -> serde_json::Value {
+    json!({ "kind": kind.name(), "isOutage": kind.is_outage(), "text": text })
 }
 
 fn describe(machine: &Machine, status: &NodeStatus) -> Result<Vec<String>, CliError> {

@@ -10,7 +10,10 @@ use std::{
 
 use node::{Machine, attest, control, machine::Call, running};
 use platform::files::free_space;
-use report::{exit::CliError, output, statements::describe_invalidation};
+use report::{
+    conditions::{self, Condition, Kind},
+    exit::CliError,
+};
 use store::Store;
 use trust::{key_status::Invalidation, roster::SELF};
 
@@ -21,10 +24,6 @@ use super::{
     survey::Survey,
     surveyor::Surveyor,
 };
-
-/// Free disk space below which the disk counts as full, in bytes. This is the size of one journal
-/// segment.
-const DISK_FULL_BYTES: u64 = 64 << 20;
 
 /// Maximum pause between two rounds of verdicts on packages. Only the first round is slow.
 const VERDICTS_PAUSE_MAX: Duration = Duration::from_secs(30);
@@ -85,6 +84,25 @@ impl Monitor {
         Ok(attest::invalidation_of_next(&self.store, &self.call.find_attester(SELF)?)?)
     }
 
+    fn public_texts(&self, is_outage: bool) -> Vec<String> {
+        let mut all = conditions::list(&self.call, &self.store);
+        all.retain(|condition| condition.kind.is_outage() == is_outage);
+
+        let mut texts = Vec::from_iter(all.iter().map(Condition::public_text));
+        texts.dedup();
+        texts
+    }
+
+    fn count_conditions(&self) -> String {
+        let all = conditions::list(&self.call, &self.store);
+        let mut text = header("conditions", "Matters that need the operator's attention");
+        for kind in Kind::ALL {
+            let count = all.iter().filter(|condition| condition.kind == kind).count();
+            text += &format!("assize_conditions{{kind=\"{}\"}} {count}\n", kind.name());
+        }
+        text
+    }
+
     fn gauges(&self) -> [Gauge; 4] {
         let is_invalid = !matches!(self.own_invalidation(), Ok(None));
         let running = running::list(self.store.home()).ok().map(|all| all.len() as u64);
@@ -122,26 +140,21 @@ fn survey_gauges(survey: &Survey) -> [Gauge; 7] {
     ]
 }
 
+fn header(name: &str, help: &str) -> String {
+    format!("# HELP assize_{name} {help}.\n# TYPE assize_{name} gauge\n")
+}
+
 fn encode(name: &str, help: &str, labels: &str, value: u64) -> String {
-    format!(
-        "# HELP assize_{name} {help}.\n# TYPE assize_{name} gauge\nassize_{name}{labels} {value}\n"
-    )
+    format!("{}assize_{name}{labels} {value}\n", header(name, help))
 }
 
 impl control::Monitor for Monitor {
     fn problems(&self) -> Vec<String> {
-        let key = match self.own_invalidation() {
-            Ok(why) => {
-                why.map(|why| format!("this machine cannot vote: {}", describe_invalidation(why)))
-            }
-            // Omit the underlying error: it may contain paths, and other machines may be able to
-            // read this text.
-            Err(_) => Some("the key or the store cannot be read; run `assize doctor`".into()),
-        };
-        let free = free_space(self.store.home()).filter(|free| *free < DISK_FULL_BYTES);
-        let disk = free.map(|free| format!("the disk is full: {} free", output::bytes(free)));
-        let doubt = self.call.machine.keys().doubt().ok().flatten().map(|doubt| doubt.to_string());
-        key.or(doubt).into_iter().chain(disk).collect()
+        self.public_texts(true)
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.public_texts(false)
     }
 
     async fn metrics(self: Arc<Self>) -> String {
@@ -155,7 +168,7 @@ impl control::Monitor for Monitor {
             {
                 text.extend(value.map(|value| encode(name, help, "", value)));
             }
-            text
+            text + &self.count_conditions()
         });
         text.await.unwrap_or_default()
     }

@@ -364,6 +364,7 @@ impl Call {
         let suppliers = self.suppliers(store, node.as_ref())?;
         let mut substituter =
             Substituter::new(self.judgement(store, None)?, node).with_suppliers(suppliers);
+        substituter.is_for_group = self.request.is_for_others;
         substituter.hides_private = self.request.author.is_some();
         if options.no_substitute {
             return Ok((Some(substituter.without_votes()), local));

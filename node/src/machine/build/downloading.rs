@@ -73,7 +73,7 @@ pub struct FetchPlan {
     /// output was built here.
     pub lines: Vec<(String, Option<Verdict>)>,
     /// Actions whose outputs are not accepted yet.
-    pending: BTreeSet<ActionId>,
+    pub(crate) pending: BTreeSet<ActionId>,
     roots: BTreeMap<DerivationId, (ActionId, Outputs)>,
     /// The targets that are fetches, with their accepted outputs.
     fetches: Vec<(FetchAction, Outputs)>,

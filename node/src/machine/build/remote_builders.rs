@@ -49,7 +49,7 @@ impl Call {
         let nodes = whole.builders();
         let is_offline = self.request.offline || config.fetch.offline;
         if let Some(settings) = whole.executor.filter(|_| !is_shared) {
-            let cluster = Cluster::new(store.clone(), settings, &self.machine.paths.executable)
+            let cluster = Cluster::new(store.clone(), settings, &self.machine.workers)
                 .map_err(|why| self.machine.invalid_setting("executor", why))?;
             let own = OwnCluster {
                 cluster,

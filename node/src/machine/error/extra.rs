@@ -34,6 +34,16 @@ pub enum ExtraError {
         "this store's builds are signed by the member `{0}`, and one execution must not vote twice"
     )]
     SecondSigner(protocol::name::Name),
+    #[error(
+        "the key is an admin of your group, and cannot pass that role on without the other admins"
+    )]
+    RotatesAdmin(protocol::key::AttesterKey),
+    #[error(
+        "a rotation needs a new version of the group, and you have already signed a draft of that version"
+    )]
+    RotatesBesideDraft,
+    #[error("the members have failed to build `{}`, and its earlier version may lack a fix", escape_line(.0))]
+    BehindWithoutConsent(String),
     #[error("the group would have neither a mirror nor a node")]
     NoSource,
     #[error("this machine's node accepts no connections, because `network.listen` is empty")]

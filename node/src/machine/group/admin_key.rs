@@ -3,11 +3,11 @@
 //! A node needs the store's own key all the time, so an intruder on the machine can use that key.
 //! An admin therefore has a second one in `keys/admin`, whose passphrase is stored nowhere.
 
-use attest::key::KeyFile;
+use attest::{AttestError, key::KeyFile};
 use protocol::key::AttesterKey;
-use trust::group::Document;
+use trust::group::{Document, GroupError};
 
-use crate::machine::{Error, Machine, Result};
+use crate::machine::{Call, Error, Machine, Reach, Result};
 
 #[doc(hidden)]
 impl Machine {
@@ -51,5 +51,33 @@ impl Machine {
         let is_usable =
             |key: &&KeyFile| key.is_available() || is_own(key) && self.frontend.knows_passphrase();
         Ok(self.keys_among_admins(&[group])?.iter().find(is_usable).map(KeyFile::attester))
+    }
+}
+
+impl Call {
+    /// Fails if this store may come from a backup that lacks a successor of `version`. A second
+    /// successor would split the group.
+    pub(super) fn check_caught_up(&self, version: &Document) -> Result<()> {
+        let keys = self.machine.keys();
+        let own = keys.attesters()?;
+        let is_sole_member = version.members().iter().all(|(_, member)| own.contains(&member.key));
+        // Without nodes, every version is on the mirrors.
+        let has_seen_all = !self.machine.group_has_nodes()?
+            && self.last_contact().is_some_and(|contact| contact.has_working_mirror());
+        if is_sole_member || has_seen_all || keys.doubt()?.is_none() {
+            return Ok(());
+        }
+
+        // The check gives the peers time to vouch. Its other findings concern only votes.
+        let _ = self.attester(self.machine.key()?, Reach::Peers).check(&self.machine.store()?);
+        if let Some(doubt) = keys.doubt()? {
+            return Err(AttestError::from(doubt).into());
+        }
+        match self.machine.group()? {
+            Some(latest) if latest.terms().number > version.terms().number => {
+                Err(GroupError::NotNext(latest.terms().number).into())
+            }
+            _ => Ok(()),
+        }
     }
 }

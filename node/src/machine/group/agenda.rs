@@ -9,20 +9,25 @@ use std::{
 
 use attest::judgement::TrustState;
 use eval::Mode;
-use protocol::name::Name;
+use protocol::{id::NarHash, name::Name};
 use store::Store;
 use trust::{
-    group::Document,
+    group::{Document, PackageSet},
     resolve::{NodeState, Resolution},
     turns::{Duty, SILENCE_MAX, Tally, Turns},
     verdict::Verdict,
 };
 
+use super::{
+    survey::{self, Examiner},
+    upkeep::{self, Age, Limits, Package, Set},
+};
 use crate::machine::{Call, Project, Result};
 
 /// One attribute of one of the group's sets.
 #[derive(Debug, Clone)]
 pub(super) struct Job {
+    pub(super) set: Arc<PackageSet>,
     pub(super) root: PathBuf,
     pub(super) attribute: String,
     /// The attribute's position in its set.
@@ -41,6 +46,13 @@ pub(super) struct Agenda {
     begun: u64,
     /// Orders the checks, so that a liar cannot know which package comes last.
     lots: RandomState,
+}
+
+/// The work that a store has already done.
+pub(super) struct Finished {
+    pub(super) jobs: Vec<Job>,
+    /// The outputs and the sources that are in the store.
+    pub(super) archives: BTreeSet<NarHash>,
 }
 
 /// The most urgent job, by its index.
@@ -64,10 +76,12 @@ impl Agenda {
         let begun = attest::now();
         let turns = Turns::from_document(&group);
         let mut jobs = Vec::new();
-        for set in group.terms().packages.iter().skip_while(|set| *set != group.packages(begun)) {
+        for set in survey::live_sets(&group) {
             let root = call.set_directory(set)?;
+            let set = Arc::new(set.clone());
             let attributes = if only.is_empty() { &set.attributes } else { only };
             jobs.extend(attributes.iter().enumerate().map(|(position, attribute)| Job {
+                set: set.clone(),
                 root: root.clone(),
                 attribute: attribute.clone(),
                 position,
@@ -76,6 +90,41 @@ impl Agenda {
             }));
         }
         Ok(Self { group, member, jobs, turns, begun, lots: RandomState::new() })
+    }
+
+    /// Removes the jobs for which this store has its own votes and all archives.
+    pub(super) fn take_finished(&mut self, call: &Call, store: &Arc<Store>) -> Result<Finished> {
+        let examiner = Examiner::new(call, store, &self.group)?;
+        let mut sets = Vec::new();
+        for (jobs, age) in
+            self.jobs.chunk_by(|one, next| one.root == next.root).zip([Age::Current, Age::Waiting])
+        {
+            let packages =
+                jobs.iter().map(|job| Ok(examiner.examine(&job.set, &job.attribute)?.package));
+            sets.push(Set {
+                archive: jobs[0].set.archive(),
+                age,
+                packages: packages.collect::<Result<_>>()?,
+            });
+        }
+
+        let plan = upkeep::plan(
+            &sets,
+            &survey::stored(store, &self.group)?,
+            &BTreeSet::new(),
+            Limits::NONE,
+        );
+        let is_finished = |job: &mut Job| {
+            plan.build.get(&job.set.nar).is_none_or(|names| !names.contains(&job.attribute))
+        };
+        let archives = sets.iter().flat_map(|set| &set.packages).flat_map(Package::archives);
+        Ok(Finished {
+            jobs: self.jobs.extract_if(.., is_finished).collect(),
+            archives: archives
+                .map(|archive| archive.nar)
+                .filter(|nar| store.contains(nar))
+                .collect(),
+        })
     }
 
     pub(super) fn next(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Turn>> {
@@ -108,8 +157,42 @@ impl Agenda {
 }
 
 impl Job {
+    /// Marks the archives that a build has left, and returns its outputs and sources among them.
+    pub(super) fn take_stock(
+        &self,
+        call: &Call,
+        store: &Arc<Store>,
+        group: &Document,
+    ) -> Result<Vec<NarHash>> {
+        let package =
+            Examiner::new(call, store, group)?.examine(&self.set, &self.attribute)?.package;
+        Ok(package
+            .archives()
+            .map(|archive| archive.nar)
+            .filter(|nar| store.contains(nar))
+            .collect())
+    }
+
+    /// Returns a call whose time is up as soon as the group no longer asks `member` for this job.
+    pub(super) fn until_withdrawn(&self, call: &Call, member: &Name) -> Call {
+        let machine = call.machine.clone();
+        let member = member.clone();
+        let Self { set, attribute, .. } = self.clone();
+        // The user may have named a package that the document has never listed.
+        let was_listed = set.attributes.contains(&attribute);
+
+        let is_wanted = move |group: Document| {
+            let mut live = survey::live_sets(&group).filter(|live| live.nar == set.nar);
+            group.members().get(&member).is_some()
+                && live.any(|live| !was_listed || live.attributes.contains(&attribute))
+        };
+        let is_withdrawn =
+            move || machine.group().is_ok_and(|group| !group.is_some_and(&is_wanted));
+        call.with(|request| request.is_withdrawn = Some(Arc::new(is_withdrawn)))
+    }
+
     /// Returns `None` if the package cannot be evaluated without a build, or not at all.
-    pub(super) fn resolve(&self, onlooker: &Call, trust: &TrustState) -> Option<Resolution> {
+    fn resolve(&self, onlooker: &Call, trust: &TrustState) -> Option<Resolution> {
         let (_, evaluation) =
             onlooker.evaluate(&Project::at(&self.root), Some(&self.attribute), Mode::Build).ok()?;
         onlooker.machine.resolve(trust, &evaluation).ok()

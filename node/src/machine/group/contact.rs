@@ -10,11 +10,11 @@ use attest::{agreement::Agreement, key::Doubt};
 use mirror::{Address, Fault, LightFeeds, Mirrors, Wanted};
 use net::{control::NodeClient, driver::NodeStatus};
 use store::Store;
-use trust::group::Chain;
+use trust::group::{Chain, GroupError};
 
 use crate::{
     machine::{
-        Call, Event, Reach, Result, Standing,
+        Call, Error, Event, Reach, Result, Standing,
         error::extra::ExtraError,
         group::{logins, nodes::NodesAsked, rival_versions, updates},
         notice::Notice,
@@ -52,7 +52,7 @@ pub(crate) struct Contact {
 }
 
 impl Contact {
-    fn has_working_mirror(&self) -> bool {
+    pub(super) fn has_working_mirror(&self) -> bool {
         self.has_mirrors && self.mirrors.as_ref().is_some_and(|mirrors| !mirrors.is_cut_off())
     }
 
@@ -134,6 +134,20 @@ impl Call {
 
     /// Runs a round of requests, and adopts the new versions of the group that it brings.
     pub(super) fn contact_sources(&self, store: &Arc<Store>, timeouts: Timeouts) -> Result<()> {
+        let was_split = self.request.offline || rival_versions::find(&self.machine)?.is_some();
+        match self.run_round(store, timeouts) {
+            // The admins may have ended a split that this machine sees only now.
+            Err(Error::Group(GroupError::Fork(_))) if !was_split => self.run_round(store, timeouts),
+            result => result,
+        }
+    }
+
+    /// Returns a call that uses the sources of an unfinished round.
+    fn with_contact(&self, contact: &Contact) -> Self {
+        self.with(|request| request.contact = Arc::new(Mutex::new(Some(contact.clone()))))
+    }
+
+    fn run_round(&self, store: &Arc<Store>, timeouts: Timeouts) -> Result<()> {
         let mut temporary = None;
         let mut replaced = None;
         let contact = loop {
@@ -146,25 +160,31 @@ impl Call {
             let chain = group.as_ref().map(|group| &group.chain);
             let mut contact = self.new_contact(typed, chain, timeouts)?;
             let Some(mirrors) = contact.mirrors.clone() else { break contact };
-            rival_versions::check(&self.machine)?;
+            // During a split, a machine takes only the version that ends it.
+            let is_split = rival_versions::find(&self.machine)?.is_some();
             // The node connects while the mirrors answer.
             let (node, local) =
                 self.connect(store, if chain.is_some() { Reach::Peers } else { Reach::Offline })?;
             temporary = temporary.or(local);
-            let longer = self.read_mirrors(store, mirrors, chain.cloned())?;
+            let longer = self.read_mirrors(store, mirrors, chain.filter(|_| !is_split).cloned())?;
             let Some(group) = group else { break contact };
             self.machine.mark_privacy(&group, Some(&lock(&contact.faults)))?;
             let mut chain = longer.unwrap_or_else(|| group.chain.clone());
             if let Some(node) = &node {
                 contact.nodes = self.ask_nodes(node, contact.has_working_mirror())?;
-                self.advance_by_nodes(&mut chain, group.chain.current().terms().number, None)?;
+                if !is_split {
+                    self.advance_by_nodes(&mut chain, group.chain.current().terms().number, None)?;
+                }
             }
+
             // A new version may have other members, mirrors and nodes.
-            if chain == group.chain {
+            if chain != group.chain {
+                self.machine.adopt(&chain)?;
+            } else if !self.with_contact(&contact).compare_branches(store, &chain)? {
+                rival_versions::check(&self.machine).inspect_err(|_| self.forget_mirrors())?;
                 self.confirm_feed(&contact, self.running_status()?.as_ref())?;
                 break contact;
             }
-            self.machine.adopt(&chain)?;
             replaced.get_or_insert_with(|| group.chain.current().clone());
         };
         let light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
@@ -261,6 +281,11 @@ impl Call {
     /// Makes the next operation ask the mirrors again.
     pub(super) fn forget_mirrors(&self) {
         *lock(&self.request.contact) = None;
+    }
+
+    /// Returns a call that can download single versions, although a split makes each round fail.
+    pub(super) fn despite_split(&self, typed: Option<Address>, chain: &Chain) -> Result<Self> {
+        Ok(self.with_contact(&self.new_contact(typed, Some(chain), Timeouts::Short)?))
     }
 
     /// Returns the mirrors of a group that the store need not have joined.

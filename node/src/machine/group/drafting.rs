@@ -90,7 +90,7 @@ impl Call {
 
     #[doc(hidden)]
     pub fn draft(&self, changes: &Changes, additions: &Additions) -> Result<Document> {
-        let current = self.latest_group()?;
+        let current = self.group_to_change()?;
         let (mut terms, mut members) = match &current {
             Some(current) => (current.next_terms(), current.members().clone()),
             None => (self.machine.first_terms(changes)?, Roster::default()),
@@ -142,7 +142,8 @@ impl Call {
         match &mut terms.packages[..] {
             _ if !additions.is_delay_new => {}
             [_, waiting] => waiting.from = attest::now().saturating_add(changes.delay.as_secs()),
-            _ if changes.delay.is_zero() => {}
+            // A new date tells users that the earlier versions of its packages need their consent.
+            [due] if changes.delay.is_zero() => due.from = attest::now(),
             _ => self.machine.tell(Notice::UselessDelay),
         }
         let document = self.machine.seal(&terms, current.as_ref(), additions.is_secret_new)?;
@@ -158,8 +159,12 @@ impl Call {
     /// Returns the version that a draft would replace, if the store has it. Fails unless this machine
     /// is an admin of either one, or if another draft has already replaced that version.
     pub fn predecessor(&self, draft: &Document) -> Result<Option<Document>> {
-        let current = self
-            .latest_group()?
+        let own = self.group_to_change()?;
+        // The admins of both branches sign the version that ends a split.
+        let mut tips = rival_versions::find(&self.machine)?.into_iter().flatten();
+        let current = tips
+            .find(|tip| draft.follows(tip))
+            .or(own)
             .filter(|latest| latest.first() == draft.first() && latest.id() != draft.id());
         if let Some(current) = current.as_ref().filter(|current| !draft.follows(current)) {
             return Err(GroupError::NotNext(current.terms().number).into());
@@ -175,7 +180,9 @@ impl Call {
     }
 
     pub fn sign_group(&self, draft: &mut Document) -> Result<()> {
+        draft.check_expiry(attest::now())?;
         let previous = self.predecessor(draft)?;
+        previous.iter().try_for_each(|previous| self.check_caught_up(previous))?;
         let versions = Vec::from_iter(previous.iter().chain([&*draft]));
         let keys = self.machine.keys_among_admins(&versions)?.into_iter();
         let keys = keys.map(|key| self.machine.unlock_admin(key)).collect::<Result<Vec<_>>>()?;

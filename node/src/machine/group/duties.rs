@@ -3,12 +3,11 @@
 //!
 //! * [`Follower`] adopts the group's versions.
 //! * `working.rs` builds the group's packages, if the machine is a member.
-//! * `seeding.rs` keeps the accepted archives, and `shelf.rs` decides which of them fit.
+//! * `keeping.rs` downloads the accepted archives, and evicts old ones.
 //! * `lookout.rs` notices disagreements.
 
+mod keeping;
 mod lookout;
-mod seeding;
-mod shelf;
 mod working;
 
 use std::{
@@ -24,13 +23,13 @@ use tracing::debug;
 use trust::group::Document;
 
 pub use self::{
+    keeping::{Keeper, Kept, owed_archives},
     lookout::Lookout,
-    seeding::{Seeded, Seeder},
     working::{Worked, Worker},
 };
 use crate::machine::{
     Call, Result,
-    group::{contact::Timeouts, pushing},
+    group::{contact::Timeouts, pushing, survey},
 };
 
 /// Interval at which the mirrors are asked. Nodes announce their new versions.
@@ -40,7 +39,7 @@ const MIRROR_INTERVAL: Duration = Duration::from_mins(1);
 const FALSE_ALARM_PAUSE: Duration = Duration::from_secs(20);
 
 /// The disk space that work for others leaves free, in bytes.
-const FREE_BYTES_MIN: u64 = 1 << 30;
+pub const FREE_BYTES_MIN: u64 = 1 << 30;
 
 /// The size up to which a node downloads for others unless its owner has stated one.
 const SEED_BYTES_DEFAULT: u64 = 10 << 30;
@@ -55,12 +54,17 @@ pub struct Duties {
     pub seeds: bool,
     /// Maximum size of the store's archives while the node seeds.
     pub seed_bytes: u64,
-    /// `true` if the owner has stated that size. Otherwise, nothing is removed.
-    pub evicts: bool,
+    /// `true` if the owner has stated that size. Otherwise, inner steps do not count towards it.
+    pub is_size_stated: bool,
     pub mirror: Option<PathBuf>,
 }
 
 impl Duties {
+    /// Returns `true` if the store keeps the sources of all sets. Only a stated size of 0 ends that.
+    fn keeps_history(&self, store: &Store) -> Result<bool> {
+        Ok(self.seeds || !self.is_size_stated && survey::has_seeded(store)?)
+    }
+
     /// Returns `None` if the store has joined no group.
     pub fn read(call: &Call) -> Result<Option<Self>> {
         let machine = &call.machine;
@@ -80,7 +84,7 @@ impl Duties {
                 None => machine.is_listed()? || is_reachable(),
             },
             seed_bytes: stated.unwrap_or(SEED_BYTES_DEFAULT),
-            evicts: stated.is_some(),
+            is_size_stated: stated.is_some(),
             mirror: pushing::remembered(machine)?,
             group,
             member,
@@ -94,6 +98,8 @@ pub struct Follower {
     asked_at: Option<Instant>,
     announcements: u64,
     was_false_alarm: bool,
+    /// The next attempt to get the versions from before the store has joined.
+    history: Option<Retry>,
 }
 
 impl Follower {
@@ -109,11 +115,17 @@ impl Follower {
         if self.asked_at.is_some_and(|time| time.elapsed() < pause) {
             return Ok(());
         }
-        *self =
-            Self { asked_at: Some(Instant::now()), announcements, was_false_alarm: is_announced };
+        self.asked_at = Some(Instant::now());
+        self.announcements = announcements;
+        self.was_false_alarm = is_announced;
         debug!(is_announced, "asking for a new version of the group");
-        call.contact_sources(store, Timeouts::Short)?;
+        // The caller pauses after an error. Skipping the next round would look like a recovery.
+        call.contact_sources(store, Timeouts::Short).inspect_err(|_| self.asked_at = None)?;
         self.was_false_alarm &= call.machine.group()? == Some(before);
+
+        if self.history.is_none_or(|retry| retry.is_due()) && !call.complete_history()? {
+            self.history = Some(Retry::after(self.history));
+        }
         Ok(())
     }
 }

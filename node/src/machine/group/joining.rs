@@ -12,9 +12,9 @@ use attest::{
 use local::tree::Tree;
 use mirror::{Address, Link, invitation::Invitation};
 use net::control::NodeClient;
-use store::LookupError;
+use store::{LookupError, stock::Stock};
 use trust::{
-    group::{Chain, Document, PackageSet},
+    group::{Chain, Document, GroupError, PackageSet},
     policy::Policy,
 };
 
@@ -30,6 +30,8 @@ use crate::{
 pub struct JoinPlan {
     before: Option<Membership>,
     after: Membership,
+    /// `true` if the user chooses one branch of a split group.
+    ends_split: bool,
     /// The version to whose rule the user agrees by joining.
     chosen: Option<Document>,
     /// The tickets in the link.
@@ -45,9 +47,9 @@ impl JoinPlan {
         self.after.chain.current()
     }
 
-    /// Returns `false` if the user has already agreed to this group.
+    /// Returns `false` if the user has already agreed to this group, and to its branch after a split.
     pub fn is_new(&self) -> bool {
-        self.before.is_none()
+        self.before.is_none() || self.ends_split
     }
 }
 
@@ -87,7 +89,7 @@ impl Call {
     ) -> Result<JoinPlan> {
         let now = attest::now();
         let before = self.machine.group_file().read()?;
-        rival_versions::check(&self.machine)?;
+        let split = rival_versions::find(&self.machine)?;
         // A file stands for the link that `push` would print.
         let implied = before
             .as_ref()
@@ -99,6 +101,11 @@ impl Call {
         let mut chain = before
             .clone()
             .map_or_else(|| Chain::new(chosen.clone(), now), |membership| Ok(membership.chain))?;
+        if let Some(tips) = &split {
+            chain = self
+                .despite_split(address.clone(), &chain)?
+                .chosen_branch(&chain, &chosen, tips)?;
+        }
         let known = chain.current().terms().number;
         while let Some(mirrors) = asker.mirrors_of(address.clone(), Some(&chain))? {
             let known = chain.clone();
@@ -130,6 +137,7 @@ impl Call {
         let policy = Policy::compile(own.as_ref().unwrap_or(&terms.policy), &roster, now);
         Ok(JoinPlan {
             before,
+            ends_split: split.is_some(),
             chosen: Some(chosen),
             nodes: link.iter().flat_map(|link| &link.nodes).map(ToString::to_string).collect(),
             policy: policy.map_err(|error| match own {
@@ -144,8 +152,20 @@ impl Call {
         })
     }
 
+    /// Returns the chain that ends with `chosen`. Fails unless that version decides between the `tips`
+    /// of a split, which a link from before the split does not.
+    fn chosen_branch(&self, own: &Chain, chosen: &Document, tips: &[Document; 2]) -> Result<Chain> {
+        let has_tip =
+            |branch: &Chain| tips.iter().any(|tip| branch.find(&tip.acknowledgement()).is_some());
+        let fork = GroupError::Fork(tips[0].terms().number.min(tips[1].terms().number));
+        Ok(self.trace(own, chosen.clone())?.filter(has_tip).ok_or(fork)?)
+    }
+
     /// Joins the group, and downloads the votes of its members.
-    pub fn join(&self, JoinPlan { before, mut after, chosen, nodes, .. }: JoinPlan) -> Result<()> {
+    pub fn join(
+        &self,
+        JoinPlan { before, mut after, chosen, nodes, ends_split, .. }: JoinPlan,
+    ) -> Result<()> {
         after.forget_removed_address();
         let store = self.machine.store()?;
         let first = after.chain.current().first();
@@ -153,7 +173,13 @@ impl Call {
             self.withhold_private()?;
         }
         self.machine.group_file().change(|stored| match stored {
-            Some(other) if Some(&other) != before.as_ref() && other.chain != after.chain => {
+            // The node may have added earlier versions in the meantime, and will add them again.
+            Some(other)
+                if before
+                    .iter()
+                    .chain([&after])
+                    .all(|own| own.chain.current().id() != other.chain.current().id()) =>
+            {
                 let terms = other.chain.current().terms();
                 Err(Error::from(MemberError::OtherGroup {
                     name: terms.name.clone(),
@@ -165,9 +191,16 @@ impl Call {
                     Some(stored) => Agreement::keep(store.home(), &stored.chain)?,
                     None => Agreement::begin(store.home(), &after.chain)?,
                 }
+                if let Some(chosen) = chosen.as_ref().filter(|_| ends_split) {
+                    Agreement::choose(store.home(), &after.chain, chosen)?;
+                    Agreement::switch(store.home(), &after.chain, chosen)?;
+                }
                 self.machine.mark_privacy(&after, None).map(|()| after)
             }
         })?;
+        if ends_split {
+            rival_versions::end(&self.machine, first, true)?;
+        }
         chosen.iter().try_for_each(|version| self.machine.agree(version))?;
         if !nodes.is_empty() {
             Ties::change(self.machine.home(), |ties| ties.nodes.clone_from(&nodes))?;
@@ -187,6 +220,10 @@ impl Call {
         local::cache::remove(&Ties::path(self.machine.home()))?;
         local::cache::remove(&rival_versions::proofs(&self.machine).0)?;
         local::cache::remove(&AdmissionFile::new(self.machine.home()).0.0)?;
+        local::cache::remove(Stock::new(self.machine.home()).path())?;
+        if self.machine.group_file().path().exists() {
+            local::cache::remove(&net::book::file(self.machine.home()).0)?;
+        }
         let removed = std::fs::remove_file(self.machine.group_file().path());
         // This comes last, because a group without an agreement has the rule of its last version.
         local::cache::remove(&Agreement::path(self.machine.home()))?;

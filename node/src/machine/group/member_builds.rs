@@ -1,13 +1,15 @@
 //! Builds a group's packages for one member. Only that member's own votes replace an execution, so
 //! a job can continue in an empty store, and never copies another member's result.
 
-use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use eval::Mode;
+use eval::{Mode, Root};
+use exec::BuildError;
 use protocol::name::Name;
 use serde_json::json;
 use store::Store;
 use tokio::time::Instant;
+use tracing::debug;
 use trust::{
     resolve::{NodeState, OutputSource},
     turns::Duty,
@@ -22,6 +24,7 @@ use crate::machine::{
     notice::Notice,
     purpose::Purpose,
 };
+use crate::realise::RealiseError;
 
 /// The attributes of the group's sets, by their result.
 #[derive(Default)]
@@ -131,7 +134,8 @@ impl Call {
             .keys()
             .map(|(key, _)| store.head(key).map(|head| (key, head.last())))
             .collect::<Result<_, _>>()?;
-        let present = BTreeSet::from_iter(self.machine.offered().filter(|nar| store.contains(nar)));
+        let present =
+            BTreeSet::from_iter(self.machine.offered().filter(|nar| store.check_nar(nar).is_ok()));
         let may_sign = (self.machine.config()?.attests(), self.machine.keys().doubt()?);
         let all =
             (BTreeSet::from_iter(work), feeds, trust.voters().ineligible(), present, may_sign);
@@ -147,17 +151,26 @@ impl Call {
         let collector = self.without_builds().with(|request| request.deadline = None);
         let mut space = Space::new(store);
         let mut result = GroupBuild::default();
+        // A job with a key file begins with an empty store, and its mirror keeps the archives.
+        let keeps = self.request.purpose != Purpose::BuildForKeyFile;
+        if keeps {
+            for job in agenda.take_finished(self, store)?.jobs {
+                collector.build_job(store, &job)?;
+                result.done.push(job.attribute);
+            }
+        }
+
         let mut last_duty = Duty::Share;
         while let Some(turn) = agenda.next(self, store)? {
             if std::mem::replace(&mut last_duty, turn.duty) < turn.duty && result.left.is_empty() {
                 publish();
             }
-            let Job { root, attribute, .. } = agenda.jobs.remove(turn.index);
+            let job = agenda.jobs.remove(turn.index);
             let build = |space: &Space| match space.is_used_up
                 || self.request.deadline.is_some_and(|end| end <= Instant::now())
             {
                 true => Err(Error::TimeUp),
-                false => self.build_attribute(store, root.clone(), &attribute),
+                false => job.until_withdrawn(self, &agenda.member).build_job(store, &job),
             };
             let mut built = build(&space);
             if built.as_ref().is_err_and(is_full_disk)
@@ -168,8 +181,12 @@ impl Call {
             if built.is_err() {
                 // Another package may have needed this one. The next job will take it as finished,
                 // so its archives must be pushed now. Without a complete evaluation, there are none.
-                let _ = collector.build_attribute(store, root, &attribute);
+                let _ = collector.build_job(store, &job);
             }
+            if keeps {
+                built = built.and(job.take_stock(self, store, &agenda.group).map(drop));
+            }
+            let attribute = job.attribute;
             space.reclaim(&self.machine, store, built.as_ref().is_err_and(is_full_disk))?;
             match built {
                 Ok(()) => result.done.push(attribute),
@@ -184,25 +201,60 @@ impl Call {
         Ok(result)
     }
 
-    pub(super) fn build_attribute(
-        &self,
-        store: &Arc<Store>,
-        root: PathBuf,
-        attribute: &str,
-    ) -> Result<()> {
+    /// Builds a package. Signs a failure that would recur on any machine, so that users do not repeat it.
+    pub(super) fn build_job(&self, store: &Arc<Store>, job: &Job) -> Result<()> {
+        let built = self.build_missing(store, job);
+        if let Err(Error::Failed(failed)) = &built
+            && let RealiseError::Build(BuildError::Failed { failure, .. }) = &failed.error
+            && let Some((step, kind)) = failure.reproducible_failure()
+            && self.request.purpose != Purpose::BuildForKeyFile
+            && self.machine.config()?.attests()
+        {
+            let attester = self.attester(self.machine.unlocked_key()?, Reach::Peers);
+            // The build's own error tells more, and the next attempt signs again.
+            if let Err(error) = attester.sign_failure(store, failed.action, step, kind) {
+                debug!(%error, "cannot sign a failure");
+            }
+        }
+        built
+    }
+
+    fn build_missing(&self, store: &Arc<Store>, job: &Job) -> Result<()> {
         let (root, mut evaluation) =
-            self.evaluate(&Project::at(root), Some(attribute), Mode::Build)?;
+            self.evaluate(&Project::at(&job.root), Some(&job.attribute), Mode::Build)?;
         let resolution = self.machine.resolve(&self.judgement(store, None)?, &evaluation)?;
+        let keeps = self.request.purpose != Purpose::BuildForKeyFile;
+        let first = evaluation.roots.first().cloned();
+
         let mut present = Vec::new();
-        for node in resolution.nodes.iter().filter(|node| node.root) {
-            present.extend(node.state.outputs());
-            if let NodeState::Accepted { by: OutputSource::Quorum, .. } = node.state {
+        let mut lost = Vec::new();
+        for node in resolution.nodes.iter().filter(|node| node.root || node.fetch) {
+            let NodeState::Accepted { outputs, by, .. } = &node.state else { continue };
+            let is_lost = keeps && outputs.values().any(|output| !store.contains(&output.nar));
+            if node.root {
+                present.push(outputs);
+            }
+            if is_lost {
+                lost.push(node.derivation);
+            } else if *by == OutputSource::Quorum {
                 evaluation.roots.retain(|root| root.derivation != node.derivation);
             }
         }
         self.machine.offer(store, &evaluation, present)?;
-        if self.request.purpose.may_build() && !evaluation.roots.is_empty() {
+        if !self.request.purpose.may_build() {
+            return Ok(());
+        }
+
+        if !evaluation.roots.is_empty() {
             self.build(store, &root, &evaluation, &self.request.reading)?;
+        }
+        // A source is fetched again while the web still has it. The vote stands even if that fails.
+        if let Some(first) = first.filter(|_| !lost.is_empty()) {
+            let as_root = |derivation| Root { derivation, output: None, ..first.clone() };
+            evaluation.roots = lost.into_iter().map(as_root).collect();
+            let options =
+                BuildOptions { keep_going: true, share: false, ..self.request.reading.clone() };
+            self.build_some(store, &root, &evaluation, &options)?;
         }
         Ok(())
     }

@@ -230,7 +230,7 @@ impl Call {
             nars.insert(set.nar);
         }
         // Projects may have pinned the earlier sets, so a new mirror needs those too.
-        nars.extend(self.known_sets()?);
+        nars.extend(self.known_sets()?.iter().map(|set| set.nar));
         nars.extend(self.machine.offered());
         // Users can compare the results of a disputed step only if each side supplies its own.
         for action in store.disputed_actions()? {

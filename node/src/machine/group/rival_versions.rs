@@ -8,6 +8,9 @@ use trust::group::{Document, GroupError};
 
 use crate::machine::{Machine, Result};
 
+/// The beginning of the name of a record whose split the user has ended.
+const DISMISSED: &str = "dismissed";
+
 /// Returns the file with the proofs of splits.
 pub fn proofs(machine: &Machine) -> Records {
     Records(machine.home().join("splits.json"))
@@ -18,7 +21,7 @@ pub fn signed(machine: &Machine) -> Records {
     Records(machine.home().join("signed.json"))
 }
 
-/// Returns the two versions with one number that follow the store's version, if it has seen such.
+/// Returns the last known version of each branch, if the group has split.
 pub fn find(machine: &Machine) -> Result<Option<[Document; 2]>> {
     let Some(group) = machine.group()? else { return Ok(None) };
     let Some(texts) = proofs(machine).read::<[String; 2]>()?.remove(&group.first().to_string())
@@ -29,8 +32,17 @@ pub fn find(machine: &Machine) -> Result<Option<[Document; 2]>> {
     Ok(Some([one?, other?]))
 }
 
+/// Returns the branches of the splits that the user has ended by choosing one.
+pub(super) fn dismissed(machine: &Machine) -> Result<Vec<Document>> {
+    let mut all = proofs(machine).read::<[String; 2]>()?;
+    all.retain(|name, _| name.starts_with(DISMISSED));
+    all.values().flatten().map(|text| Ok(Document::parse(text.as_bytes())?)).collect()
+}
+
 pub(super) fn check(machine: &Machine) -> Result<()> {
-    find(machine)?.map_or(Ok(()), |[rival, _]| Err(GroupError::Fork(rival.terms().number).into()))
+    find(machine)?.map_or(Ok(()), |[one, other]| {
+        Err(GroupError::Fork(one.terms().number.min(other.terms().number)).into())
+    })
 }
 
 pub(super) fn remember(machine: &Machine, both: [Document; 2]) -> Result<()> {
@@ -39,11 +51,24 @@ pub(super) fn remember(machine: &Machine, both: [Document; 2]) -> Result<()> {
         .change(|all| _ = all.insert(group, both.map(|version| version.to_string())))?)
 }
 
+/// Ends the split of a group. With `is_choice`, members on the other branch do not bring it back.
+pub(super) fn end(machine: &Machine, group: GroupId, is_choice: bool) -> Result<()> {
+    Ok(proofs(machine).change::<[String; 2], _>(|all| {
+        if let Some(both) = all.remove(&group.to_string()).filter(|_| is_choice) {
+            all.insert(format!("{DISMISSED} {}", all.len()), both);
+        }
+    })?)
+}
+
 /// Returns `true` if this store has signed another successor of the same version.
 pub fn has_signed_rival(machine: &Machine, draft: &Document) -> Result<bool> {
     let mut all = signed(machine).read::<BTreeSet<GroupId>>()?;
     let rivals = draft.terms().previous.and_then(|previous| all.remove(&previous.to_string()));
     Ok(rivals.into_iter().flatten().any(|rival| rival != draft.id()))
+}
+
+pub(super) fn has_signed_successor(machine: &Machine, version: &Document) -> Result<bool> {
+    Ok(signed(machine).read::<BTreeSet<GroupId>>()?.contains_key(&version.id().to_string()))
 }
 
 pub(super) fn remember_signature(machine: &Machine, draft: &Document) -> Result<()> {

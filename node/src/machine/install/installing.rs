@@ -13,6 +13,7 @@ use crate::machine::{
     install::{
         candidates::{Candidate, shorten},
         saved_bills,
+        setbacks::Setbacks,
     },
     notice::Notice,
 };
@@ -21,8 +22,19 @@ use crate::trails::Trail;
 impl Call {
     /// Switches to a new generation with the programs of a plan, and grants all their permissions.
     pub fn install(&self, plan: InstallPlan, options: &BuildOptions) -> Result<Switch> {
+        self.install_partially(plan, options, &mut Setbacks::Fatal)
+    }
+
+    /// Like [`Call::install`], without the packages whose errors `setbacks` takes.
+    #[doc(hidden)]
+    pub fn install_partially(
+        &self,
+        plan: InstallPlan,
+        options: &BuildOptions,
+        setbacks: &mut Setbacks,
+    ) -> Result<Switch> {
         let seen = plan.installed.clone();
-        let (_store, programs) = self.build_programs(plan, options)?;
+        let (_store, programs) = self.build_programs(plan, options, setbacks)?;
         let profile = self.machine.profile()?;
         let switch = profile.install(&seen, programs)?;
         profile.remember_cache(self.machine.cache().directory());
@@ -32,7 +44,7 @@ impl Call {
     /// Like [`Call::install`], but returns a directory of commands that lasts while the file is
     /// open.
     pub fn lend(&self, plan: InstallPlan, options: &BuildOptions) -> Result<(PathBuf, File)> {
-        let (_store, programs) = self.build_programs(plan, options)?;
+        let (_store, programs) = self.build_programs(plan, options, &mut Setbacks::Fatal)?;
         Ok(self.machine.profile()?.lend(programs)?)
     }
 
@@ -86,44 +98,74 @@ impl Call {
         &self,
         InstallPlan { candidates, .. }: InstallPlan,
         options: &BuildOptions,
+        setbacks: &mut Setbacks,
     ) -> Result<(Arc<Store>, Programs)> {
-        let limits = self.machine.config()?.limits;
         let store = self.machine.store()?;
         let packages = candidates
             .values()
             .map(|candidate| (candidate.directory.as_path(), &candidate.evaluation));
-        let _node = self.announce_builds(&store, packages, options)?;
+        let announced = self.announce_builds(&store, packages, options);
+        // Only a second look at each package shows which of them have caused the error.
+        let is_announced = announced.is_ok();
+        let _node = match setbacks {
+            Setbacks::Collected(_) if candidates.len() > 1 && self.machine.group()?.is_some() => {
+                announced.ok().flatten()
+            }
+            _ => announced?,
+        };
+
         let mut programs = Programs::new();
         for (name, candidate) in candidates {
-            let Root { access, description, version, .. } = candidate.root().clone();
-            let bill =
-                saved_bills::from_evaluation(&candidate.evaluation, candidate.release.as_ref());
-            for gap in bill.contents().gaps {
-                self.machine.tell(Notice::SecurityGap { program: &name, gap: &gap });
-            }
-            let call = candidate.trusting.as_ref().unwrap_or(self);
-            let package = call.obtain(&candidate, &store, options)?;
-            // A local build stands without a valid policy. The next check then recovers the trail.
-            let trail = call.unattended().trail(&candidate, &store).ok();
-            let Candidate { from, release, .. } = candidate;
-            let compiled = self.compile(&package, &store, from.program.as_deref(), limits)?;
-            let program = Installed {
-                from,
-                description: description.as_deref().map(shorten),
-                version: release
-                    .map(|found| found.published.release.version)
-                    .or_else(|| Name::new(version?).ok()),
-                nar: package.nar,
-                path: compiled.path,
-                wrapper: compiled.wrapper,
-                module: compiled.module,
-                access,
-                memory: limits.memory,
+            let from = candidate.from.clone();
+            let package = [(candidate.directory.as_path(), &candidate.evaluation)];
+            let announced = if is_announced {
+                Ok(None)
+            } else {
+                self.announce_builds(&store, package, options)
             };
-            saved_bills::save(&self.machine, &program, &bill)?;
-            trail.iter().try_for_each(|trail| trail.save(store.home(), &program))?;
-            programs.insert(name, program);
+            match announced.and_then(|_node| self.build_program(&store, &name, candidate, options))
+            {
+                Ok(program) => _ = programs.insert(name, program),
+                Err(error) => setbacks.take(self, &name, &from, error)?,
+            }
         }
         Ok((store, programs))
+    }
+
+    fn build_program(
+        &self,
+        store: &Arc<Store>,
+        name: &Name,
+        candidate: Candidate,
+        options: &BuildOptions,
+    ) -> Result<Installed> {
+        let limits = self.machine.config()?.limits;
+        let Root { access, description, version, .. } = candidate.root().clone();
+        let bill = saved_bills::from_evaluation(&candidate.evaluation, candidate.release.as_ref());
+        for gap in bill.contents().gaps {
+            self.machine.tell(Notice::SecurityGap { program: name, gap: &gap });
+        }
+        let call = candidate.trusting.as_ref().unwrap_or(self);
+        let package = call.obtain(&candidate, store, options)?;
+        // A local build stands without a valid policy. The next check then recovers the trail.
+        let trail = call.unattended().trail(&candidate, store).ok();
+        let Candidate { from, release, .. } = candidate;
+        let compiled = self.compile(&package, store, from.program.as_deref(), limits)?;
+        let program = Installed {
+            from,
+            description: description.as_deref().map(shorten),
+            version: release
+                .map(|found| found.published.release.version)
+                .or_else(|| Name::new(version?).ok()),
+            nar: package.nar,
+            path: compiled.path,
+            wrapper: compiled.wrapper,
+            module: compiled.module,
+            access,
+            memory: limits.memory,
+        };
+        saved_bills::save(&self.machine, &program, &bill)?;
+        trail.iter().try_for_each(|trail| trail.save(store.home(), &program))?;
+        Ok(program)
     }
 }

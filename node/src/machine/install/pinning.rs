@@ -12,6 +12,7 @@ use platform::paths::Real as _;
 use protocol::name::Name;
 use run::profile::{CURRENT, Installed, Programs};
 
+use super::setbacks::Setbacks;
 use crate::{
     machine::{
         BuildOptions, Call, InstallPlan, Machine, Project, Result,
@@ -211,7 +212,7 @@ fn kept_programs(call: &Call, sets: &ToolSets<'_>, tools: &Tools) -> Result<Prog
 /// Gets the programs, grants the requests, and writes the pins if they have changed.
 pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Applied> {
     let Plan { old, mut tools, sources, kept, install, consent, .. } = plan;
-    let (_store, mut programs) = call.build_programs(install, options)?;
+    let (_store, mut programs) = call.build_programs(install, options, &mut Setbacks::Fatal)?;
     for program in programs.values() {
         let name = &program.from.attribute;
         let found = pin(program, &sources[name]);

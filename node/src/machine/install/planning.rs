@@ -11,7 +11,10 @@ use run::profile::{Installed, ProfileError, Programs, Selection};
 
 use crate::machine::{
     AuthorLink, Call, Event, InstallError, Project, Result,
-    install::candidates::{Candidate, Candidates, canonical, shorten},
+    install::{
+        candidates::{Candidate, Candidates, canonical, shorten},
+        setbacks::Setbacks,
+    },
     notice::{HiddenCommand, Notice},
     package_name::PackageName,
     project::locating::foreign_root,
@@ -100,6 +103,16 @@ impl Call {
 
     /// Plans the current versions of the named programs, or else of all.
     pub fn plan_upgrade(&self, names: &[Name]) -> Result<InstallPlan> {
+        self.plan_partial_upgrade(names, &mut Setbacks::Fatal)
+    }
+
+    /// Like [`Call::plan_upgrade`], without the packages whose errors `setbacks` takes.
+    #[doc(hidden)]
+    pub fn plan_partial_upgrade(
+        &self,
+        names: &[Name],
+        setbacks: &mut Setbacks,
+    ) -> Result<InstallPlan> {
         let installed = self.machine.profile()?.programs()?;
         let names =
             if names.is_empty() { installed.keys().cloned().collect() } else { names.to_vec() };
@@ -112,14 +125,16 @@ impl Call {
                 self.machine.notify(Event::NotUpgradable(&name));
                 continue;
             }
-            let candidate = self.candidate(old.from.clone(), &package).map_err(|error| {
-                InstallError::Upgrade {
-                    name: name.clone(),
-                    from: old.from.clone().into(),
-                    source: error.into(),
-                }
-            })?;
-            candidates.insert(name, candidate);
+            match self.candidate(old.from.clone(), &package) {
+                Ok(candidate) => _ = candidates.insert(name, candidate),
+                Err(error) => setbacks.take(self, &name, &old.from, error).map_err(|error| {
+                    InstallError::Upgrade {
+                        name,
+                        from: old.from.clone().into(),
+                        source: error.into(),
+                    }
+                })?,
+            }
         }
         Ok(InstallPlan { installed, candidates })
     }
@@ -134,7 +149,11 @@ impl Call {
         let project = self.project_for_program(project, attribute)?;
         let (directory, evaluation) = self.evaluate(&project, Some(attribute), Mode::Build)?;
         let is_release = directory == foreign_root();
-        let file = (!is_release).then(|| self.project_path(&project, false)).transpose()?;
+        let file = match self.group_tree(&directory) {
+            Some(_) => Some(directory.clone()),
+            None if is_release => None,
+            None => Some(self.project_path(&project, false)?),
+        };
         for Root { attribute, .. } in evaluation.roots {
             let root = project.root.clone();
             let package = PackageName::parse(&attribute, file.as_deref())?;

@@ -161,7 +161,14 @@ impl Call {
     ) -> Result<Request> {
         // An empty attribute and `.` both mean the top-level value of the file.
         let attribute = attribute.filter(|text| !matches!(*text, "" | ".")).map(str::to_owned);
-        let (root, file) = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
+        let (mut root, file) = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
+        if let Some(attribute) = &attribute
+            && mode == Mode::Build
+            && project.file.is_none()
+            && self.group_tree(&root).is_some()
+        {
+            root = self.set_with_accepted(&root, attribute)?;
+        }
         if let Some(tree) = self.group_tree(&root) {
             return Ok(Request { attribute, ..release::request_at(tree, "", mode)? });
         }

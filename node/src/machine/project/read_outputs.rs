@@ -43,7 +43,7 @@ impl Call {
         let mut nodes = Vec::new();
         for _ in 0..ROUNDS_MAX {
             let mut evaluation = match eval::evaluate_cached(
-                &self.machine.paths.executable,
+                &self.machine.workers,
                 self.machine.cache(),
                 request,
                 trace,

@@ -1,16 +1,15 @@
 //! Builds the group's packages one at a time: the member's share first, and then all others.
 
 use std::{
+    collections::BTreeSet,
     sync::Arc,
     time::{Duration, Instant},
 };
 
+use protocol::id::NarHash;
 use store::{LookupError, Store};
 use tracing::{debug, info};
-use trust::{
-    resolve::{NodeState, OutputSource},
-    turns::{Duty, WAIT_MAX},
-};
+use trust::turns::{Duty, WAIT_MAX};
 
 use super::{Duties, FREE_BYTES_MIN, Retry};
 use crate::{
@@ -34,6 +33,10 @@ pub struct Worker {
 struct Round {
     agenda: Agenda,
     begun: Instant,
+    /// The set that users took at that time.
+    current_set: NarHash,
+    /// The outputs and the sources that the store has had. A loss makes finished work unfinished.
+    archives: BTreeSet<NarHash>,
     /// The time since which this member leaves packages to others.
     waits_since: Option<Instant>,
     failed: Vec<Job>,
@@ -50,11 +53,26 @@ pub struct Worked {
 }
 
 impl Worker {
+    /// Returns the packages that this member has yet to build.
+    pub fn unfinished(&self) -> BTreeSet<&str> {
+        let jobs =
+            self.round.iter().flat_map(|round| round.agenda.jobs.iter().chain(&round.failed));
+        jobs.map(|job| job.attribute.as_str()).collect()
+    }
+
+    /// Returns `true` if a package has failed, even if it has been built in another set since.
+    pub fn has_failed(&self, attribute: &str) -> bool {
+        self.round.iter().flat_map(|round| &round.failed).any(|job| job.attribute == attribute)
+    }
+
     /// Builds the next package. Returns `None` if none is due.
     pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Worked>> {
-        let version = call.machine.group()?.map(|group| group.id());
+        let group = call.machine.group()?;
         self.round.take_if(|round| {
-            Some(round.agenda.group.id()) != version || round.begun.elapsed() >= REVIEW_INTERVAL
+            group.is_none_or(|group| group.id() != round.agenda.group.id())
+                || round.agenda.group.packages(attest::now()).nar != round.current_set
+                || round.begun.elapsed() >= REVIEW_INTERVAL
+                || !round.archives.iter().all(|nar| store.contains(nar))
         });
         if self.round.as_mut().is_some_and(|round| !round.has_work())
             || call.machine.member_name()?.is_none()
@@ -86,24 +104,10 @@ impl Worker {
 }
 
 impl Round {
-    /// Leaves out the finished packages. Their archives may be gone, but their votes stand.
     fn new(call: &Call, store: &Arc<Store>, mut agenda: Agenda) -> Result<Self> {
-        let onlooker = call.onlooker(&agenda.group);
-        let trust = onlooker.judgement(store, None)?;
-        let own = call.machine.keys().attesters()?;
-        let is_signed = |state: &NodeState| {
-            let NodeState::Accepted { action, by: OutputSource::Local, .. } = state else {
-                return false;
-            };
-            let claims = store.claims(action).unwrap_or_default();
-            store.is_shared_action(action)
-                && claims.iter().any(|claim| own.contains(&claim.statement().attester))
-        };
-        agenda.jobs.retain(|job| {
-            let graph = job.resolve(&onlooker, &trust);
-            !graph.is_some_and(|graph| graph.nodes.iter().all(|node| is_signed(&node.state)))
-        });
         Ok(Self {
+            archives: agenda.take_finished(call, store)?.archives,
+            current_set: agenda.group.packages(attest::now()).nar,
             agenda,
             begun: Instant::now(),
             waits_since: None,
@@ -132,7 +136,9 @@ impl Round {
         let job = self.agenda.jobs.remove(turn.index);
         let attribute = job.attribute.clone();
         info!(package = attribute, duty = ?turn.duty, "building for the group");
-        let result = builder.build_attribute(store, job.root.clone(), &attribute);
+        let built = job.until_withdrawn(builder, &self.agenda.member).build_job(store, &job);
+        let kept = job.take_stock(builder, store, &self.agenda.group);
+        let result = built.and(kept).map(|archives| self.archives.extend(archives));
         if result.is_err() {
             if self.failed.is_empty() {
                 self.retry = Some(Retry::after(self.retry));

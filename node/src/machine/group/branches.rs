@@ -1,0 +1,147 @@
+//! Notices that members follow another branch of the group, and ends such a split (SPEC §24.2).
+//!
+//! A machine asks its sources only for later numbers, so it would never see a rival of a version that
+//! it has. The members' acknowledgements name such a rival by its hash.
+
+use std::sync::Arc;
+
+use attest::{agreement::Agreement, group::Membership};
+use store::Store;
+use trust::group::{Chain, Document, GroupError};
+
+use super::{
+    rival_versions,
+    versions::{self, Sources},
+};
+use crate::machine::{Call, Error, Event, Machine, MemberError, Result};
+
+impl Call {
+    /// Looks for other branches. Returns `true` if a split has ended, or if the store's chain has changed.
+    pub(super) fn compare_branches(&self, store: &Arc<Store>, own: &Chain) -> Result<bool> {
+        let machine = &self.machine;
+        let trust = self.onlooker(own.current()).judgement(store, None)?;
+        let split = rival_versions::find(machine)?;
+        let dismissed = rival_versions::dismissed(machine)?;
+        let mut sources = Sources::new(self)?;
+
+        let mut tips = Vec::new();
+        for version in trust.unknown_versions(own, machine.cache())? {
+            tips.extend(sources.get(version)?);
+        }
+        for known in split.iter().flatten() {
+            tips.push(self.last_successor(known)?);
+        }
+        // The longest branch may end all others.
+        tips.sort_by_key(|tip| std::cmp::Reverse(tip.terms().number));
+
+        for tip in tips {
+            let Some(branch) = self.trace(own, tip)? else {
+                if machine.group_file().read()?.is_some_and(|group| group.chain != *own) {
+                    return Ok(true);
+                }
+                continue;
+            };
+            let has = |version: &Document| branch.find(&version.acknowledgement()).is_some();
+            let ends_split =
+                split.iter().flatten().all(|known| has(known) || branch.outranks(known));
+            if ends_split && machine.switch_branch(own, &branch)? {
+                return Ok(true);
+            }
+
+            let mut left = dismissed.iter().filter(|known| own.lacks(&known.acknowledgement()));
+            let has_ended = own.outranks(branch.current()) || left.any(has);
+            // A retired admin's key and one member must not be able to stop a working group.
+            let matters = own.has_admin_on(&branch) || !trust.policy().has_quorum(trust.voters());
+            if split.is_none() && !has_ended && matters {
+                rival_versions::remember(
+                    machine,
+                    [own.current().clone(), branch.current().clone()],
+                )?;
+                return Ok(false);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the last version that the sources have on the branch of `version`.
+    fn last_successor(&self, version: &Document) -> Result<Document> {
+        let mut chain = Chain::new(version.clone(), u64::MAX)?;
+        if let Some(mirrors) = self.mirrors() {
+            chain = self.block_on_thread(move || {
+                while mirrors.advance(&mut chain)? {}
+                Ok::<_, GroupError>(chain)
+            })??;
+        }
+        let known = chain.current().terms().number;
+        self.advance_by_nodes(&mut chain, known, None)?;
+        Ok(chain.current().clone())
+    }
+
+    /// Returns the valid chain that leads from a version of `own` to `tip`, if the sources have one.
+    pub(super) fn trace(&self, own: &Chain, tip: Document) -> Result<Option<Chain>> {
+        let mut sources = Sources::new(self)?;
+        let mut wanted = versions::previous(&tip);
+        let mut branch = vec![tip];
+
+        while let Some(version) = wanted.filter(|_| branch.len() <= versions::DOWNLOADS_MAX) {
+            if own.find(&version).is_some() {
+                let common = own
+                    .versions()
+                    .iter()
+                    .take_while(|known| known.terms().number <= version.number);
+                let all = common.cloned().chain(branch.into_iter().rev());
+                return Ok(Chain::from_versions(own.versions()[0].clone(), all, attest::now()).ok());
+            }
+            // A store that has joined on a branch must first learn where that has begun.
+            if version.number < own.versions()[0].terms().number {
+                self.complete_history()?;
+                break;
+            }
+            let Some(found) = sources.get(version)? else { break };
+            wanted = versions::previous(&found);
+            branch.push(found);
+        }
+        Ok(None)
+    }
+
+    /// Like [`Call::latest_group`], for an admin, whose next version can end a split.
+    pub(super) fn group_to_change(&self) -> Result<Option<Document>> {
+        let fork = match self.latest_group() {
+            Err(fork @ Error::Group(GroupError::Fork(_))) => fork,
+            latest => return latest,
+        };
+        let tips = rival_versions::find(&self.machine)?;
+        let is_tip = |own: &Document| tips.iter().flatten().any(|tip| tip.id() == own.id());
+        // A store that has adopted neither branch would only begin a third one.
+        self.machine.group()?.filter(is_tip).map(Some).ok_or(fork)
+    }
+}
+
+impl Machine {
+    /// Replaces the store's chain. Returns `false` if that needs the user's consent.
+    fn switch_branch(&self, own: &Chain, branch: &Chain) -> Result<bool> {
+        let mut agreed = Agreement::read(self.home(), own)?.agreed(own);
+        if branch.find(&own.current().acknowledgement()).is_none() {
+            let Some(counterpart) = branch.agreed_after_switch(own, agreed) else {
+                return Ok(false);
+            };
+            agreed = counterpart;
+        }
+
+        self.group_file().change(|stored| {
+            let stored = stored.ok_or(MemberError::NoGroup)?;
+            // Another command has been faster. The next round compares its chain.
+            if stored.chain != *own {
+                return Ok(stored);
+            }
+            let mut switched = Membership { chain: branch.clone(), ..stored };
+            switched.forget_removed_address();
+            self.mark_privacy(&switched, None)?;
+            Agreement::switch(self.home(), branch, agreed)?;
+            rival_versions::end(self, branch.current().first(), false)?;
+            self.notify(Event::GroupChanged { old: own.current(), new: branch.current() });
+            Ok::<_, Error>(switched)
+        })?;
+        Ok(true)
+    }
+}

@@ -1,0 +1,205 @@
+//! Finds the last set in which a package of the group is accepted, and carries out [`lag::decide`].
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    sync::{Arc, PoisonError},
+};
+
+use eval::Mode;
+use protocol::{id::ActionId, name::Name};
+use run::profile::Installed;
+use store::Store;
+use trust::{
+    group::{Document, PackageSet},
+    ledger::ExclusionReason,
+    verdict::Verdict,
+};
+
+use super::earlier_sets::DeliveredSets;
+use crate::{
+    lag::{self, Decision, Hindrance, Lag, SETS_BEHIND_MAX, Urgency},
+    machine::{
+        Call, Error, MemberError, Project, Reach, Result, error::extra::ExtraError, notice::Notice,
+    },
+    trails::{Step, Trail},
+};
+
+/// A package in one set that is neither accepted nor built on this machine.
+struct Unaccepted {
+    hindrance: Hindrance,
+    /// The first steps without accepted outputs.
+    pending: BTreeSet<ActionId>,
+}
+
+impl Call {
+    /// Returns the project from which this call takes a package. `current` is that of the current set.
+    pub(crate) fn set_with_accepted(&self, current: &Path, attribute: &str) -> Result<PathBuf> {
+        let Some((chosen, group)) = self.request.chosen_sets.as_ref().zip(self.machine.group()?)
+        else {
+            return Ok(current.into());
+        };
+        let is_listed =
+            group.packages(attest::now()).attributes.iter().any(|name| name == attribute);
+        if !is_listed || group.terms().number == 1 {
+            return Ok(current.into());
+        }
+
+        // A command evaluates a package several times, and must ask only once.
+        let mut chosen = chosen.lock().unwrap_or_else(PoisonError::into_inner);
+        if !chosen.contains_key(attribute) {
+            let earlier = self.with_earlier_sets(false).earlier_set(&group, current, attribute)?;
+            chosen.insert(attribute.into(), earlier.unwrap_or_else(|| current.into()));
+        }
+        Ok(chosen[attribute].clone())
+    }
+
+    /// Returns `None` if the current set applies.
+    fn earlier_set(
+        &self,
+        group: &Document,
+        current: &Path,
+        attribute: &str,
+    ) -> Result<Option<PathBuf>> {
+        let store = self.machine.store()?;
+        let _connected = self.connect(&store, Reach::Peers)?;
+        let Some(newest) = self.unaccepted(current, attribute)? else { return Ok(None) };
+        if self.is_installed(&store, current, attribute, &newest)? {
+            return Ok(None);
+        }
+
+        let mut delivered = DeliveredSets::new(self)?;
+        let mut skipped = Vec::from_iter(delivered.next_set()?);
+        let root = loop {
+            let next = delivered.next_set()?.filter(|_| skipped.len() <= SETS_BEHIND_MAX);
+            let Some(set) = next.filter(|set| set.attributes.iter().any(|name| name == attribute))
+            else {
+                return Ok(None);
+            };
+            let root = match self.set_directory(&set) {
+                Err(Error::Member(MemberError::Set(_))) => return Ok(None),
+                root => root?,
+            };
+            match self.unaccepted(&root, attribute)? {
+                // An upgrade never returns to a set before that of the installed program.
+                Some(found) if self.is_installed(&store, &root, attribute, &found)? => {
+                    return Ok(None);
+                }
+                Some(_) => skipped.push(set),
+                None => break root,
+            }
+        };
+
+        let lag = Lag {
+            attribute: attribute.into(),
+            version: self.version_in(&root, attribute),
+            hindrance: newest.hindrance,
+            urgency: self.urgency(group, &mut delivered, &skipped)?,
+        };
+        // A command that only describes packages asks nothing, and shows the version with the fix.
+        if lag.urgency.is_some() && !self.request.purpose.may_build() {
+            return Ok(None);
+        }
+        let consents = || self.machine.frontend.accepts_lag(&lag);
+        match lag::decide(lag.urgency.is_some(), lag.is_broken(), consents) {
+            Decision::Earlier => {
+                self.machine.tell(Notice::Behind(&lag));
+                Ok(Some(root))
+            }
+            Decision::Current => Ok(None),
+            Decision::Refuse => Err(ExtraError::BehindWithoutConsent(lag.attribute).into()),
+        }
+    }
+
+    fn urgency(
+        &self,
+        group: &Document,
+        delivered: &mut DeliveredSets<'_>,
+        skipped: &[PackageSet],
+    ) -> Result<Option<Urgency>> {
+        // The user's own policy may be stricter than the group's, or may have no such limit.
+        let policies = [self.compiled_policy()?, self.onlooker(group).compiled_policy()?];
+        let parts = policies.iter().flat_map(|policy| policy.package_policies());
+        let fresh = parts.filter_map(|part| part.fresh()).min().unwrap_or_default();
+
+        for set in skipped {
+            if delivered.was_hurried(set.nar)? {
+                return Ok(Some(Urgency::Hurried));
+            }
+            if attest::now().saturating_sub(set.from) > fresh.as_secs() {
+                return Ok(Some(Urgency::Overdue));
+            }
+        }
+        Ok(None)
+    }
+
+    fn unaccepted(&self, root: &Path, attribute: &str) -> Result<Option<Unaccepted>> {
+        let plan = match self.fetch_reads(&Project::at(root), attribute) {
+            Err(Error::Eval(error)) => {
+                let hindrance = Hindrance::Evaluation(error.to_string());
+                return Ok(Some(Unaccepted { hindrance, pending: BTreeSet::new() }));
+            }
+            // The output is accepted. The build repeats its download, or replaces it.
+            Err(Error::Package(_)) => return Ok(None),
+            plan => plan?,
+        };
+
+        let policy = self.compiled_policy()?;
+        let mut found = None;
+        for (step, verdict) in plan.lines {
+            let Some(verdict) = verdict.filter(|verdict| verdict.accepted().is_none()) else {
+                continue;
+            };
+            let failed = failed_voters(&verdict);
+            // A single liar must not keep users from building a fix.
+            if policy.is_met_by(&failed) {
+                found = Some(Hindrance::Failure(failed.into_iter().cloned().collect()));
+                break;
+            }
+            found.get_or_insert(Hindrance::Votes { step, verdict: verdict.into() });
+        }
+        Ok(found.map(|hindrance| Unaccepted { hindrance, pending: plan.pending }))
+    }
+
+    /// Returns `true` if the user has installed a package from this set, while it had enough votes.
+    fn is_installed(
+        &self,
+        store: &Arc<Store>,
+        root: &Path,
+        attribute: &str,
+        package: &Unaccepted,
+    ) -> Result<bool> {
+        // After a step was overruled, the same set leads to other actions than those in the trail.
+        let trust = self.judgement(store, None)?;
+        let is_open = |step: &Step| {
+            package.pending.contains(&step.action)
+                || matches!(trust.outputs(&step.action, None, &step.name), Ok((Some((outputs, _)), _)) if !step.matches(&outputs))
+        };
+
+        let is_from_set = |program: &Installed| match Trail::read(store.home(), program) {
+            Some(trail) => trail.steps.iter().any(is_open),
+            // An earlier release has saved no steps.
+            None => {
+                program.version.as_ref().map(Name::to_string) == self.version_in(root, attribute)
+            }
+        };
+        let programs = self.machine.profile()?.programs()?;
+        let mut same = programs
+            .values()
+            .filter(|program| program.from.file.is_none() && program.from.attribute == attribute);
+        Ok(same.any(is_from_set))
+    }
+
+    /// Unlike [`Call::version`], also finds the version of a plain derivation.
+    fn version_in(&self, root: &Path, attribute: &str) -> Option<String> {
+        let evaluated =
+            self.without_builds().evaluate(&Project::at(root), Some(attribute), Mode::Build);
+        evaluated.ok()?.1.roots.into_iter().next()?.version
+    }
+}
+
+fn failed_voters(verdict: &Verdict) -> BTreeSet<&Name> {
+    let claims = verdict.reasoning.excluded.iter();
+    let failures = claims.filter(|claim| matches!(claim.reason, ExclusionReason::Failed { .. }));
+    failures.map(|claim| &claim.voter).collect()
+}

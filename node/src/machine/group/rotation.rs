@@ -1,0 +1,49 @@
+//! Passes the role of an admin on when the store's key is rotated. A succession in a feed does not
+//! apply to admins, so both keys sign an ordinary version.
+
+use attest::key::KeyFile;
+use protocol::key::AttesterKey;
+use trust::group::Document;
+
+use super::rival_versions;
+use crate::machine::{Call, Changes, Result, error::extra::ExtraError};
+
+#[doc(hidden)]
+impl Call {
+    /// Returns `true` if `key` is an admin. Fails if it cannot pass that role on by itself now.
+    pub fn must_pass_role(&self, key: AttesterKey) -> Result<bool> {
+        let is_admin = |group: &Document| group.terms().admins.contains(&key);
+        if self.machine.group()?.filter(is_admin).is_none() {
+            return Ok(false);
+        }
+        let Some(group) = self.latest_group()?.filter(is_admin) else { return Ok(false) };
+
+        if group.terms().threshold > 1 {
+            return Err(ExtraError::RotatesAdmin(key).into());
+        }
+        // The draft of an interrupted rotation has never left this machine.
+        if self.machine.keys().successor()?.is_none()
+            && rival_versions::has_signed_successor(&self.machine, &group)?
+        {
+            return Err(ExtraError::RotatesBesideDraft.into());
+        }
+        self.check_caught_up(&group).map(|()| true)
+    }
+
+    /// Signs and adopts the version in which `new` replaces `old` among the admins.
+    pub fn pass_role(&self, old: KeyFile, new: KeyFile) -> Result<Document> {
+        let mut draft = self.draft_group(&Changes {
+            admins: vec![new.attester()],
+            remove: vec![old.attester().to_string()],
+            ..Changes::default()
+        })?;
+        rival_versions::remember_signature(&self.machine, &draft)?;
+        for key in [old, new] {
+            let key = self.machine.unlock(key)?;
+            draft.add_signature(key.attester(), key.sign_message(&draft.message())?)?;
+        }
+
+        self.join(self.plan_join(draft.clone(), None)?.without_agreeing())?;
+        Ok(draft)
+    }
+}

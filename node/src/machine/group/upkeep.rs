@@ -1,0 +1,286 @@
+//! Compares a store with the state that it works towards: the group's sets are accepted, and can be
+//! downloaded. `survey.rs` collects the facts. The node and `group build` carry out the plan.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use protocol::{id::NarHash, output::Output};
+use store::stock::Role;
+
+/// The part that a package set plays in its group today.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Age {
+    Current,
+    Waiting,
+    /// One of the last few sets, which projects are likely to have pinned.
+    Recent,
+    Old,
+}
+
+pub(super) struct Set {
+    pub(super) archive: Output,
+    pub(super) age: Age,
+    /// An old set has only the packages that users may still get.
+    pub(super) packages: Vec<Package>,
+}
+
+/// One attribute of a set, with the archives whose hashes are known so far.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Package {
+    pub(super) attribute: String,
+    pub(super) outputs: Vec<Output>,
+    pub(super) sources: Vec<Output>,
+    pub(super) steps: Vec<NarHash>,
+    pub(super) is_accepted: bool,
+    /// `true` if this machine has voted on every step.
+    pub(super) is_voted: bool,
+    /// `true` if users get this version, because no later one is accepted.
+    pub(super) stands_in: bool,
+}
+
+/// An archive in the store.
+pub(super) struct Stored {
+    pub(super) archive: Output,
+    /// `None` if the archive must stay, for example because it is its owner's, or of unknown origin.
+    pub(super) role: Option<Role>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Limits {
+    /// `true` if the machine downloads for others.
+    pub(super) seeds: bool,
+    /// Maximum size of all archives.
+    pub(super) bytes: u64,
+    /// Maximum size of the archives other than inner steps.
+    pub(super) served_bytes: u64,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Plan {
+    /// The attributes that a member must build, by their set.
+    pub(super) build: BTreeMap<NarHash, BTreeSet<String>>,
+    /// The most important archive comes first.
+    pub(super) download: Vec<Output>,
+    pub(super) evict: Vec<NarHash>,
+    /// `true` if the limits are too small for the archives that the store must have.
+    pub(super) lacks_room: bool,
+}
+
+impl Age {
+    pub(super) fn is_live(self) -> bool {
+        matches!(self, Self::Current | Self::Waiting)
+    }
+}
+
+impl Package {
+    /// Returns the outputs and the sources.
+    pub(super) fn archives(&self) -> impl Iterator<Item = Output> {
+        self.outputs.iter().chain(&self.sources).copied()
+    }
+}
+
+impl Limits {
+    pub(super) const NONE: Self = Self { seeds: false, bytes: u64::MAX, served_bytes: u64::MAX };
+
+    fn has_room(&self, size: u64, role: Option<Role>) -> bool {
+        size <= self.bytes && (role == Some(Role::Step) || size <= self.served_bytes)
+    }
+
+    fn take(&mut self, size: u64, role: Option<Role>) {
+        self.bytes = self.bytes.saturating_sub(size);
+        if role != Some(Role::Step) {
+            self.served_bytes = self.served_bytes.saturating_sub(size);
+        }
+    }
+}
+
+/// Returns the archives without which a user cannot install today, or after the next set is due.
+pub(super) fn for_users(sets: &[Set]) -> Vec<Output> {
+    let mut archives = Vec::new();
+    for set in sets {
+        let used = set.packages.iter().filter(|package| set.age.is_live() || package.stands_in);
+        if set.age.is_live() || used.clone().next().is_some() {
+            archives.push(set.archive);
+        }
+        archives.extend(used.flat_map(|package| &package.outputs));
+    }
+    archives
+}
+
+/// `sets` begins with the current set, and `stored` with the newest archive. An `unavailable`
+/// archive leaves its room to others.
+pub(super) fn plan(
+    sets: &[Set],
+    stored: &[Stored],
+    unavailable: &BTreeSet<NarHash>,
+    mut limits: Limits,
+) -> Plan {
+    let roles = BTreeMap::from_iter(stored.iter().map(|one| (one.archive.nar, one.role)));
+    let mut plan = Plan::default();
+
+    let mut needed = for_users(sets);
+    for set in sets.iter().filter(|set| set.age.is_live()) {
+        for package in &set.packages {
+            needed.extend(&package.sources);
+            if !package.is_voted || package.archives().any(|one| !roles.contains_key(&one.nar)) {
+                plan.build.entry(set.archive.nar).or_default().insert(package.attribute.clone());
+            }
+        }
+    }
+    let needed_nars = BTreeSet::from_iter(needed.iter().map(|archive| archive.nar));
+
+    // These archives stay, even beyond the limits.
+    let mut decided = BTreeSet::new();
+    for Stored { archive, role } in stored {
+        if matches!(role, None | Some(Role::Source)) || needed_nars.contains(&archive.nar) {
+            plan.lacks_room |= !limits.has_room(archive.size, *role);
+            limits.take(archive.size, *role);
+            decided.insert(archive.nar);
+        }
+    }
+
+    for archive in needed.into_iter().chain(optional(sets, stored)) {
+        let Output { nar, size } = archive;
+        if !decided.insert(nar) {
+            continue;
+        }
+        match roles.get(&nar).copied() {
+            Some(role) if limits.has_room(size, role) => limits.take(size, role),
+            Some(_) => {
+                plan.evict.push(nar);
+                // A less important archive must not stay only because it is smaller.
+                if size > limits.bytes {
+                    limits.bytes = 0;
+                }
+            }
+            None if !limits.seeds || unavailable.contains(&nar) => {}
+            None if limits.has_room(size, None) => {
+                limits.take(size, None);
+                plan.download.push(archive);
+            }
+            None => plan.lacks_room |= needed_nars.contains(&nar),
+        }
+    }
+    plan
+}
+
+/// Returns the archives that are kept while there is room, with the most important first.
+fn optional(sets: &[Set], stored: &[Stored]) -> Vec<Output> {
+    let with_role =
+        |role| stored.iter().filter(move |one| one.role == Some(role)).map(|one| one.archive);
+    let mut archives = Vec::new();
+
+    for set in sets.iter().filter(|set| set.age == Age::Recent) {
+        archives.push(set.archive);
+        archives.extend(set.packages.iter().flat_map(|package| &package.outputs));
+    }
+    archives.extend(with_role(Role::Output));
+
+    // A step that many packages use, such as a C library, would be built again at once.
+    let mut uses = BTreeMap::<NarHash, usize>::new();
+    let live = sets.iter().filter(|set| set.age.is_live()).flat_map(|set| &set.packages);
+    for step in live.flat_map(|package| &package.steps) {
+        *uses.entry(*step).or_default() += 1;
+    }
+    let mut steps = Vec::from_iter(with_role(Role::Step));
+    steps.sort_by_key(|step| Reverse(uses.get(&step.nar)));
+    archives.extend(steps);
+
+    // A new server also gets the old sets, from which their pins can be built.
+    for set in sets {
+        archives.push(set.archive);
+        archives.extend(set.packages.iter().flat_map(|package| &package.sources));
+    }
+    archives
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each archive has 10 bytes.
+    fn archive(name: char) -> Output {
+        Output { nar: NarHash::from_bytes([name as u8; 32]), size: 10 }
+    }
+
+    fn names(nars: impl IntoIterator<Item = NarHash>) -> String {
+        nars.into_iter().map(|nar| char::from(nar.as_bytes()[0])).collect()
+    }
+
+    /// The sets `C`, `R` and `O` have the outputs `c`, `r` and `o`. `C` also has the source `S` and
+    /// the step `1`.
+    fn sets() -> Vec<Set> {
+        let package = |output| Package {
+            attribute: "tool".into(),
+            outputs: vec![archive(output)],
+            is_voted: true,
+            ..Package::default()
+        };
+        let current =
+            Package { sources: vec![archive('S')], steps: vec![archive('1').nar], ..package('c') };
+        vec![
+            Set { archive: archive('C'), age: Age::Current, packages: vec![current] },
+            Set { archive: archive('R'), age: Age::Recent, packages: vec![package('r')] },
+            Set { archive: archive('O'), age: Age::Old, packages: vec![package('o')] },
+        ]
+    }
+
+    /// `?` is the owner's.
+    fn stored(names: &str) -> Vec<Stored> {
+        let role = |name| match name {
+            'A'..='Z' => Some(Role::Source),
+            'a'..='z' => Some(Role::Output),
+            '0'..='9' => Some(Role::Step),
+            _ => None,
+        };
+        names.chars().map(|name| Stored { archive: archive(name), role: role(name) }).collect()
+    }
+
+    #[test]
+    fn steps_go_before_old_outputs_and_sources_stay() {
+        const ALL: &str = "21orcCROS?";
+        for (present, bytes, served_bytes, download, evict, lacks_room) in [
+            (ALL, 100, 100, "", "", false),
+            (ALL, 99, 100, "", "2", false),
+            (ALL, 80, 100, "", "12", false),
+            (ALL, 70, 100, "", "o12", false),
+            (ALL, 60, 100, "", "ro12", false),
+            (ALL, 0, 100, "", "ro12", true),
+            (ALL, 100, 70, "", "o", false),
+            ("", 100, 100, "CcSRrO", "", false),
+            ("", 30, 100, "CcS", "", false),
+            ("", 20, 100, "Cc", "", true),
+            ("rR", 40, 100, "CcS", "r", false),
+        ] {
+            let limits = Limits { seeds: true, bytes, served_bytes };
+            let plan = plan(&sets(), &stored(present), &[].into(), limits);
+
+            let downloaded = names(plan.download.iter().map(|archive| archive.nar));
+            let found = (&*downloaded, &*names(plan.evict), plan.lacks_room);
+            assert_eq!(found, (download, evict, lacks_room), "{present} {limits:?}");
+        }
+    }
+
+    #[test]
+    fn version_that_users_still_get_is_never_evicted() {
+        let mut sets = sets();
+        sets[2].packages[0].stands_in = true;
+        let plan = plan(&sets, &stored("ro"), &[].into(), Limits { bytes: 0, ..Limits::NONE });
+        assert_eq!(names(plan.evict), "r");
+    }
+
+    #[test]
+    fn vote_without_its_archives_is_unfinished_work() {
+        for (present, is_voted, builds) in
+            [("cS", true, ""), ("cS", false, "C"), ("S", true, "C"), ("c", true, "C")]
+        {
+            let mut sets = sets();
+            sets[0].packages[0].is_voted = is_voted;
+            let plan = plan(&sets, &stored(present), &[].into(), Limits::NONE);
+            assert_eq!(names(plan.build.into_keys()), builds, "{present}");
+            assert_eq!(plan.download, []);
+        }
+    }
+}

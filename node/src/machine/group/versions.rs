@@ -1,0 +1,102 @@
+//! Downloads versions of the store's group by their hashes, so their sources need no trust.
+
+use std::collections::BTreeSet;
+
+use attest::{agreement::Agreement, group::Membership};
+use mirror::{Address, Link, Problem};
+use trust::group::{Acknowledgement, Chain, Document};
+
+use crate::machine::{Call, Error, MemberError, Result};
+
+/// Maximum number of versions that one search downloads.
+pub(super) const DOWNLOADS_MAX: usize = 1000;
+
+/// Returns the number and the hash of the version before this one.
+pub(super) fn previous(version: &Document) -> Option<Acknowledgement> {
+    let terms = version.terms();
+    terms.previous.map(|id| Acknowledgement { number: terms.number - 1, id })
+}
+
+/// The mirrors of the call's last round of requests, and the peers of its node.
+pub(super) struct Sources<'c> {
+    call: &'c Call,
+    /// The mirror that has answered last comes first.
+    mirrors: Vec<Address>,
+}
+
+impl<'c> Sources<'c> {
+    pub(super) fn new(call: &'c Call) -> Result<Self> {
+        let group = call.machine.group_file().read()?;
+        let urls = group
+            .iter()
+            .flat_map(|group| group.address.iter().chain(&group.chain.current().terms().mirrors));
+        let mut mirrors =
+            Vec::from_iter(BTreeSet::from_iter(urls).into_iter().flat_map(|url| url.parse()));
+
+        // A mirror that is down would be tried again and again.
+        let faults = call.last_contact().and_then(|contact| contact.faults());
+        for fault in faults.iter().flatten() {
+            if let Problem::Silent(_) = fault.problem {
+                mirrors.retain(|mirror| *mirror != fault.mirror);
+            }
+        }
+        Ok(Self { call, mirrors })
+    }
+
+    pub(super) fn get(&mut self, version: Acknowledgement) -> Result<Option<Document>> {
+        for (index, address) in self.mirrors.clone().into_iter().enumerate() {
+            let Some(client) = self.call.mirrors() else { break };
+            let link = Link { address, version };
+            if let Ok(document) = self.call.block_on_thread(move || client.pinned(&link))? {
+                self.mirrors.swap(0, index);
+                return Ok(Some(document));
+            }
+        }
+        if self.call.is_offline() {
+            return Ok(None);
+        }
+
+        let files =
+            self.call.block_on(self.call.machine.handle().versions(version.number, None))?;
+        let offers = files.iter().flat_map(|file| Document::parse(file.as_bytes()));
+        // The hash does not cover the signatures, so a peer can leave them out.
+        let copies = offers.filter(|offer| offer.acknowledgement() == version);
+        Ok(copies.max_by_key(|copy| {
+            (copy.check_adoption(None, u64::MAX).is_ok(), copy.to_string().len())
+        }))
+    }
+}
+
+impl Call {
+    /// Gets the versions from before the store has joined, with which its node can bring any user up
+    /// to date. Returns `false` if some are still missing.
+    pub(super) fn complete_history(&self) -> Result<bool> {
+        let Some(group) = self.machine.group_file().read()? else { return Ok(true) };
+        let mut sources = Sources::new(self)?;
+        let mut oldest = group.chain.versions()[0].clone();
+        let mut later = Vec::new();
+
+        while later.len() < DOWNLOADS_MAX
+            && let Some(wanted) = previous(&oldest)
+            && let Some(found) = sources.get(wanted)?
+            && Chain::from_versions(found.clone(), [oldest.clone()], u64::MAX).is_ok()
+        {
+            later.push(std::mem::replace(&mut oldest, found));
+        }
+        let is_complete = previous(&oldest).is_none();
+        if later.is_empty() {
+            return Ok(is_complete);
+        }
+
+        self.machine.group_file().change(|stored| {
+            let stored = stored.ok_or(MemberError::NoGroup)?;
+            Agreement::keep(self.machine.home(), &stored.chain)?;
+            let rest = later.into_iter().rev().chain(stored.chain.versions().iter().cloned());
+            Ok::<_, Error>(Membership {
+                chain: Chain::from_versions(oldest, rest, u64::MAX)?,
+                ..stored
+            })
+        })?;
+        Ok(is_complete)
+    }
+}

@@ -1,0 +1,46 @@
+//! Keeps one broken package of a group from holding back the fixes in all others.
+//!
+//! The user can mend a project of their own, so its error still stops the whole upgrade.
+
+use std::collections::BTreeMap;
+
+use protocol::name::Name;
+use run::profile::Selection;
+
+use crate::machine::{Call, Error, Result};
+
+/// The treatment of the errors of single packages.
+pub enum Setbacks {
+    Fatal,
+    /// The errors so far, by the commands that stay as they are.
+    Collected(BTreeMap<Name, Error>),
+}
+
+impl Setbacks {
+    /// Notes the error of one package, or returns it if it ends the operation.
+    pub(super) fn take(
+        &mut self,
+        call: &Call,
+        name: &Name,
+        from: &Selection,
+        error: Error,
+    ) -> Result<()> {
+        let concerns_all = matches!(error, Error::Interrupted | Error::Group(_) | Error::Member(_));
+        match self {
+            Self::Collected(errors)
+                if !concerns_all && from.file.is_none() && call.machine.group()?.is_some() =>
+            {
+                errors.insert(name.clone(), error);
+                Ok(())
+            }
+            _ => Err(error),
+        }
+    }
+
+    pub fn into_errors(self) -> BTreeMap<Name, Error> {
+        match self {
+            Self::Fatal => BTreeMap::new(),
+            Self::Collected(errors) => errors,
+        }
+    }
+}
