@@ -12,12 +12,13 @@ import curve  # noqa: E402
 from encoding import encode, parse_id, parse_key  # noqa: E402
 
 
-def lie(liar, action, receiver, size=200):
+def lie(liar, action, receiver, size=200, nar=None, now=None):
     """Gives the receiver a false result as entry 0 of the liar's feed. No command signs such a statement."""
     key = parse_key(liar.key())
     secret = parse_key((liar.store / "keys/attester").read_text().strip(), "secret")
-    body = ["built", parse_id(action, "act"), [["out", bytes(32), size]], None, ["engine", "x86_64", "linux"]]
-    statement = encode([1, key, 0, bytes(32), int(time.time()), body])
+    output = ["out", parse_id(nar, "nar") if nar else bytes(32), size]
+    body = ["built", parse_id(action, "act"), [output], None, ["engine", "x86_64", "linux"]]
+    statement = encode([1, key, 0, bytes(32), now or int(time.time()), body])
     signed = curve.sign(secret, b"assize 2026-11 statement\n" + statement) + statement
     (liar.directory / "lie").write_bytes(b"assize evidence 1\n" + encode(["statement", signed]))
     receiver.run(f"attest import {liar.name}/lie")
