@@ -251,7 +251,7 @@ impl Rebuilder {
     /// Creates a rebuilder. It asks peers through `node`, runs each build with `limits`, and signs
     /// with `key`.
     pub fn new(builder: Builder, node: Option<NodeClient>, key: Attester, limits: Limits) -> Self {
-        Self { builder, node, key, limits }
+        Self { builder: builder.with_hashed_inputs(true), node, key, limits }
     }
 
     pub fn store(&self) -> &Arc<Store> {

@@ -19,7 +19,7 @@ use std::{
 use protocol::{id::NarHash, nar::Index as NarIndex};
 
 use crate::{
-    DamagedNar, DiskError, IndexError, NarFault, Notice, OpenError, RebuildReason, Store,
+    DamagedNar, DiskError, GetError, IndexError, NarFault, Notice, OpenError, RebuildReason, Store,
     VerifyReport,
     backend::{Backend, LocalBackend},
     disk::{self, IoContext as _},
@@ -73,14 +73,25 @@ impl Store {
     }
 
     /// Hashes an archive, and moves it to the quarantine if it is damaged. It then counts as missing,
-    /// so it can be downloaded or built again. Returns `true` if it was moved.
+    /// so it can be downloaded or built again. Returns its fault if it was moved.
     #[doc(hidden)]
-    pub fn quarantine_if_damaged(&self, nar: &NarHash) -> Result<bool, DiskError> {
+    pub fn quarantine_if_damaged(&self, nar: &NarHash) -> Result<Option<NarFault>, DiskError> {
         let path = self.nar_path(nar);
         match check_archive(nar, &path, &mut vec![0; HASH_BYTES]) {
-            Ok(()) => Ok(false),
+            Ok(()) => Ok(None),
             Err(NarFault::Disk(error)) => Err(error),
-            Err(_) => disk::quarantine(&path, &self.home.quarantine).map(|_| true),
+            Err(fault) => disk::quarantine(&path, &self.home.quarantine).map(|_| Some(fault)),
+        }
+    }
+
+    /// Like [`Store::check_nar`], but also detects a failing disk. Such an archive is moved to the
+    /// quarantine.
+    #[doc(hidden)]
+    pub fn rehash_nar(&self, nar: &NarHash) -> Result<(), GetError> {
+        self.check_nar(nar)?;
+        match self.quarantine_if_damaged(nar)? {
+            Some(source) => Err(GetError::Damaged { hash: *nar, source }),
+            None => Ok(()),
         }
     }
 

@@ -37,7 +37,7 @@ mod trap;
 mod worker;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt, fs,
     io::{self, Read as _},
     path::{Path, PathBuf},
@@ -90,7 +90,7 @@ pub const fn stack_bytes() -> usize {
     engine::THREAD_STACK_BYTES
 }
 
-/// Maximum number of remembered hashes of modules.
+/// Maximum number of remembered hashes of modules, and of hashed inputs.
 const HASHES_MAX: usize = 1024;
 
 /// An event during a build.
@@ -219,6 +219,8 @@ pub struct Builder {
     /// The hashes of modules, by archive and path. Hashing clang takes longer than compiling a
     /// small file.
     hashes: Mutex<BTreeMap<(NarHash, String), blake3::Hash>>,
+    /// The inputs that were hashed. `None` if the times of their files are believed instead.
+    hashed_inputs: Option<Mutex<BTreeSet<NarHash>>>,
 }
 
 /// Options for [`Builder::build`].
@@ -239,6 +241,7 @@ impl Builder {
             modules: Modules::new(cache, executable),
             executable: executable.into(),
             hashes: Mutex::default(),
+            hashed_inputs: None,
         }
     }
 
@@ -246,6 +249,14 @@ impl Builder {
     #[must_use]
     pub fn with_baseline(self, enabled: bool) -> Self {
         Self { modules: self.modules.with_baseline(enabled), ..self }
+    }
+
+    /// Hashes each input before its first use. A failing disk leaves a file's time as it is, and a
+    /// vote on the result of a damaged input would look like a lie.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_hashed_inputs(self, enabled: bool) -> Self {
+        Self { hashed_inputs: enabled.then(Mutex::default), ..self }
     }
 
     pub fn store(&self) -> &Arc<Store> {
@@ -362,7 +373,7 @@ impl Builder {
     ) -> Result<Job, BuildError> {
         let mut inputs = BTreeMap::new();
         for (name, hash) in &build.inputs {
-            let checked = self.store.check_nar(hash);
+            let checked = self.check_input(hash);
             checked.map_err(|source| BuildError::Input { input: name.clone(), source })?;
             inputs.insert(name.to_string(), self.store.nar_path(hash));
         }
@@ -375,6 +386,21 @@ impl Builder {
             keep_failed: false,
             tracing: None,
         })
+    }
+
+    fn check_input(&self, nar: &NarHash) -> Result<(), store::GetError> {
+        let Some(hashed) = &self.hashed_inputs else { return self.store.check_nar(nar) };
+        let mut hashed = hashed.lock().unwrap_or_else(PoisonError::into_inner);
+        if hashed.contains(nar) {
+            return self.store.check_nar(nar);
+        }
+
+        self.store.rehash_nar(nar)?;
+        if hashed.len() >= HASHES_MAX {
+            hashed.clear();
+        }
+        hashed.insert(*nar);
+        Ok(())
     }
 
     /// Compiles each step's module if it comes from an input, and subtracts the elapsed time from

@@ -45,7 +45,8 @@ pub fn archives_or_parts(
         {
             return Ok(None);
         }
-        store.check_nar(nar)?;
+        // A file on a mirror is never replaced.
+        store.rehash_nar(nar)?;
         let content = zstd::bulk::compress(store.open_nar(nar)?.bytes(), ZSTD_LEVEL);
         let content = content.map_err(|error| PushError::Io(path.clone(), error))?;
         let size = PART_BYTES as usize;

@@ -127,7 +127,7 @@ impl TreeCache {
 
     fn examine(&self, store: &Store, nar: &NarHash) {
         let _guard = self.creation_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        if matches!(store.quarantine_if_damaged(nar), Ok(true)) {
+        if matches!(store.quarantine_if_damaged(nar), Ok(Some(_))) {
             self.damaged.lock().unwrap_or_else(PoisonError::into_inner).push(*nar);
         }
     }

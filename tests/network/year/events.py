@@ -53,15 +53,14 @@ def fill(world, who):
 
 
 def damage(world, who):
-    """Changes each program as a failing disk would, which leaves the file's time as it is."""
+    """Changes each archive as a failing disk would, which leaves the file's time as it is."""
     for archive in world.members[who].store.glob("cas/*/*.nar"):
         with suppress(FileNotFoundError):
-            before, data = archive.stat(), archive.read_bytes()
-            if b"main.wasm" in data and b"build.jsonnet" not in data:
-                with open(archive, "r+b") as file:
-                    file.seek(len(data) // 2)
-                    file.write(b"XXXX")
-                os.utime(archive, ns=(before.st_atime_ns, before.st_mtime_ns))
+            before = archive.stat()
+            with open(archive, "r+b") as file:
+                file.seek(before.st_size // 2)
+                file.write(b"XXXX")
+            os.utime(archive, ns=(before.st_atime_ns, before.st_mtime_ns))
 
 
 def kill(world, who):

@@ -287,9 +287,10 @@ impl Call {
     ) -> Result<Realised> {
         let checked = self.check_addresses(store, evaluation, roots, Stage::BeforeBuild)?;
         let observer = EndOnDrop(self.machine.frontend.building(names));
-        let realiser =
-            Realiser::new(self.machine.builder(store), options.clone(), observer.0.clone())
-                .with_helpers(helpers.clone());
+        let is_for_others = options.share || self.request.is_for_others;
+        let builder = self.machine.builder(store).with_hashed_inputs(is_for_others);
+        let realiser = Realiser::new(builder, options.clone(), observer.0.clone())
+            .with_helpers(helpers.clone());
         let mut realised = self
             .block_on_then(realiser.realise(&evaluation.derivations, roots), helpers.cancel())??;
         drop(observer);
