@@ -33,6 +33,8 @@ pub(super) struct Job {
     /// The attribute's position in its set.
     position: usize,
     is_share: bool,
+    /// `true` if the set has been replaced, and the job only restores a lost output.
+    is_repair: bool,
     tally: Tally,
 }
 
@@ -41,6 +43,8 @@ pub(super) struct Agenda {
     pub(super) group: Document,
     pub(super) member: Name,
     pub(super) jobs: Vec<Job>,
+    /// `false` if the user has named the packages.
+    is_whole: bool,
     turns: Turns,
     /// The time at which the work began. The others may have begun just then, too.
     begun: u64,
@@ -86,13 +90,23 @@ impl Agenda {
                 attribute: attribute.clone(),
                 position,
                 is_share: !only.is_empty() || turns.is_share(&member, position),
+                is_repair: false,
                 tally: Tally::default(),
             }));
         }
-        Ok(Self { group, member, jobs, turns, begun, lots: RandomState::new() })
+        Ok(Self {
+            group,
+            member,
+            jobs,
+            is_whole: only.is_empty(),
+            turns,
+            begun,
+            lots: RandomState::new(),
+        })
     }
 
-    /// Removes the jobs for which this store has its own votes and all archives.
+    /// Removes the jobs for which this store has its own votes and all archives. Adds a job for each
+    /// lost output of a replaced set that users still get.
     pub(super) fn take_finished(&mut self, call: &Call, store: &Arc<Store>) -> Result<Finished> {
         let examiner = Examiner::new(call, store, &self.group)?;
         let mut sets = Vec::new();
@@ -107,6 +121,9 @@ impl Agenda {
                 packages: packages.collect::<Result<_>>()?,
             });
         }
+        if self.is_whole && !sets.is_empty() {
+            sets.extend(examiner.past_sets(&sets[0])?);
+        }
 
         let plan = upkeep::plan(
             &sets,
@@ -117,14 +134,43 @@ impl Agenda {
         let is_finished = |job: &mut Job| {
             plan.build.get(&job.set.nar).is_none_or(|names| !names.contains(&job.attribute))
         };
+        let finished = self.jobs.extract_if(.., is_finished).collect();
+        for set in call.known_sets()? {
+            if let Some(attributes) = plan.build.get(&set.nar)
+                && survey::live_sets(&self.group).all(|live| live.nar != set.nar)
+            {
+                self.add_repairs(call, set, attributes)?;
+            }
+        }
+
         let archives = sets.iter().flat_map(|set| &set.packages).flat_map(Package::archives);
         Ok(Finished {
-            jobs: self.jobs.extract_if(.., is_finished).collect(),
+            jobs: finished,
             archives: archives
                 .map(|archive| archive.nar)
                 .filter(|nar| store.contains(nar))
                 .collect(),
         })
+    }
+
+    fn add_repairs(
+        &mut self,
+        call: &Call,
+        set: PackageSet,
+        attributes: &BTreeSet<String>,
+    ) -> Result<()> {
+        let root = call.set_directory(&set)?;
+        let set = Arc::new(set);
+        self.jobs.extend(attributes.iter().map(|attribute| Job {
+            set: set.clone(),
+            root: root.clone(),
+            attribute: attribute.clone(),
+            position: 0,
+            is_share: true,
+            is_repair: true,
+            tally: Tally::default(),
+        }));
+        Ok(())
     }
 
     pub(super) fn next(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Turn>> {
@@ -177,14 +223,15 @@ impl Job {
     pub(super) fn until_withdrawn(&self, call: &Call, member: &Name) -> Call {
         let machine = call.machine.clone();
         let member = member.clone();
-        let Self { set, attribute, .. } = self.clone();
+        let Self { set, attribute, is_repair, .. } = self.clone();
         // The user may have named a package that the document has never listed.
         let was_listed = set.attributes.contains(&attribute);
 
         let is_wanted = move |group: Document| {
             let mut live = survey::live_sets(&group).filter(|live| live.nar == set.nar);
             group.members().get(&member).is_some()
-                && live.any(|live| !was_listed || live.attributes.contains(&attribute))
+                && (is_repair
+                    || live.any(|live| !was_listed || live.attributes.contains(&attribute)))
         };
         let is_withdrawn =
             move || machine.group().is_ok_and(|group| !group.is_some_and(&is_wanted));

@@ -5,9 +5,12 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use eval::{Mode, Root};
 use exec::BuildError;
-use protocol::name::Name;
+use protocol::{
+    id::{NarHash, bare},
+    name::Name,
+};
 use serde_json::json;
-use store::Store;
+use store::{GetError, LookupError, Store, stock::Stock};
 use tokio::time::Instant;
 use tracing::debug;
 use trust::{
@@ -134,8 +137,12 @@ impl Call {
             .keys()
             .map(|(key, _)| store.head(key).map(|head| (key, head.last())))
             .collect::<Result<_, _>>()?;
-        let present =
-            BTreeSet::from_iter(self.machine.offered().filter(|nar| store.check_nar(nar).is_ok()));
+        let mut present = BTreeSet::from_iter(self.machine.offered());
+        for set in BTreeSet::from_iter(jobs.iter().map(|job| job.set.nar)) {
+            present.extend(Stock::new(store.home()).list(&bare(&set)).map_err(LookupError::from)?);
+        }
+        present.retain(|nar| store.check_nar(nar).is_ok());
+
         let may_sign = (self.machine.config()?.attests(), self.machine.keys().doubt()?);
         let all =
             (BTreeSet::from_iter(work), feeds, trust.voters().ineligible(), present, may_sign);
@@ -203,7 +210,13 @@ impl Call {
 
     /// Builds a package. Signs a failure that would recur on any machine, so that users do not repeat it.
     pub(super) fn build_job(&self, store: &Arc<Store>, job: &Job) -> Result<()> {
-        let built = self.build_missing(store, job);
+        // A damaged input has left the store, so the next attempt makes it again.
+        let mut damaged = BTreeSet::new();
+        let mut built = self.build_missing(store, job);
+        while damaged_input(&built).is_some_and(|nar| damaged.insert(nar)) {
+            built = self.build_missing(store, job);
+        }
+
         if let Err(Error::Failed(failed)) = &built
             && let RealiseError::Build(BuildError::Failed { failure, .. }) = &failed.error
             && let Some((step, kind)) = failure.reproducible_failure()
@@ -266,4 +279,14 @@ fn is_full_disk(error: &Error) -> bool {
     // Errors from other processes arrive as text.
     std::iter::successors(Some(first), |cause| cause.source())
         .any(|cause| platform::files::mentions_full_disk(&cause.to_string()))
+}
+
+fn damaged_input(built: &Result<()>) -> Option<NarHash> {
+    let Err(Error::Failed(failed)) = built else { return None };
+    match &failed.error {
+        RealiseError::Build(BuildError::Input {
+            source: GetError::Damaged { hash, .. }, ..
+        }) => Some(*hash),
+        _ => None,
+    }
 }

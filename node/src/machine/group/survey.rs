@@ -49,6 +49,7 @@ const ALL_SOURCES: &str = "sources";
 pub(super) struct Examiner<'s> {
     onlooker: Call,
     store: &'s Arc<Store>,
+    group: Document,
     trust: TrustState,
 }
 
@@ -103,8 +104,6 @@ impl Survey {
         group: &Document,
     ) -> Result<Vec<Set>> {
         let examiner = Examiner::new(call, store, group)?;
-        let mut past = call.known_sets()?;
-        past.retain(|set| live_sets(group).all(|live| live.nar != set.nar));
         let mut earlier = std::mem::take(self);
 
         let mut sets = Vec::new();
@@ -112,17 +111,36 @@ impl Survey {
             sets.push(self.add(&examiner, &mut earlier, set, age)?);
         }
 
+        sets.extend(self.add_past(&examiner, &mut earlier, &sets[0], RECENT_SETS)?);
+        Ok(sets)
+    }
+
+    /// Returns the replaced sets, newest first. Beyond the `recent` first ones, only the packages
+    /// that no later set has accepted are examined.
+    fn add_past(
+        &mut self,
+        examiner: &Examiner<'_>,
+        earlier: &mut Self,
+        current: &Set,
+        recent: usize,
+    ) -> Result<Vec<Set>> {
+        let group = &examiner.group;
+        let mut past = examiner.onlooker.known_sets()?;
+        past.retain(|set| live_sets(group).all(|live| live.nar != set.nar));
+
         let mut behind =
             BTreeSet::from_iter(group.packages(attest::now()).attributes.iter().cloned());
-        for package in sets[0].packages.iter().filter(|package| package.is_accepted) {
+        for package in current.packages.iter().filter(|package| package.is_accepted) {
             behind.remove(&package.attribute);
         }
+
+        let mut sets = Vec::new();
         for (index, mut set) in past.into_iter().enumerate() {
-            let age = if index < RECENT_SETS { Age::Recent } else { Age::Old };
+            let age = if index < recent { Age::Recent } else { Age::Old };
             if age == Age::Old {
                 set.attributes.retain(|name| index < SETS_BEHIND_MAX && behind.contains(name));
             }
-            let mut set = self.add(&examiner, &mut earlier, &set, age)?;
+            let mut set = self.add(examiner, earlier, &set, age)?;
             for package in set.packages.iter_mut().filter(|package| package.is_accepted) {
                 package.stands_in = behind.remove(&package.attribute);
             }
@@ -251,7 +269,12 @@ impl<'s> Examiner<'s> {
         let onlooker = call.onlooker(group);
         // The archives must still be there when the members return from a long holiday.
         let trust = onlooker.judgement(store, None)?.map_policy(Policy::ageless);
-        Ok(Self { onlooker, store, trust })
+        Ok(Self { onlooker, store, group: group.clone(), trust })
+    }
+
+    /// Returns the replaced sets, with the packages that users may get instead of those in `current`.
+    pub(super) fn past_sets(&self, current: &Set) -> Result<Vec<Set>> {
+        Survey::default().add_past(self, &mut Survey::default(), current, 0)
     }
 
     /// Returns `true` if a set can be evaluated. Restores its archive if only the cache has its files.
@@ -315,7 +338,7 @@ impl<'s> Examiner<'s> {
 
     /// Evaluates a package as far as the archives in the store allow.
     fn evaluate(&self, set: &PackageSet, attribute: &str) -> Result<Examined> {
-        let Self { onlooker, store, trust } = self;
+        let Self { onlooker, store, trust, .. } = self;
         let project = Project::at(onlooker.set_directory(set)?);
         let mut read = Vec::new();
 

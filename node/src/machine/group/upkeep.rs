@@ -53,8 +53,10 @@ pub(super) struct Limits {
     pub(super) seeds: bool,
     /// Maximum size of all archives.
     pub(super) bytes: u64,
-    /// Maximum size of the archives other than inner steps.
+    /// Maximum size of the group's sets, sources and outputs.
     pub(super) served_bytes: u64,
+    /// The part of `bytes` that only needed archives may take, so that the next build has room.
+    pub(super) headroom: u64,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -82,15 +84,16 @@ impl Package {
 }
 
 impl Limits {
-    pub(super) const NONE: Self = Self { seeds: false, bytes: u64::MAX, served_bytes: u64::MAX };
+    pub(super) const NONE: Self =
+        Self { seeds: false, bytes: u64::MAX, served_bytes: u64::MAX, headroom: 0 };
 
-    fn has_room(&self, size: u64, role: Option<Role>) -> bool {
-        size <= self.bytes && (role == Some(Role::Step) || size <= self.served_bytes)
+    fn has_room(&self, size: u64, is_served: bool) -> bool {
+        size <= self.bytes && (!is_served || size <= self.served_bytes)
     }
 
-    fn take(&mut self, size: u64, role: Option<Role>) {
+    fn take(&mut self, size: u64, is_served: bool) {
         self.bytes = self.bytes.saturating_sub(size);
-        if role != Some(Role::Step) {
+        if is_served {
             self.served_bytes = self.served_bytes.saturating_sub(size);
         }
     }
@@ -118,25 +121,22 @@ pub(super) fn plan(
     mut limits: Limits,
 ) -> Plan {
     let roles = BTreeMap::from_iter(stored.iter().map(|one| (one.archive.nar, one.role)));
-    let mut plan = Plan::default();
+    let mut plan =
+        Plan { build: unfinished(sets, |nar| roles.contains_key(nar)), ..Plan::default() };
 
     let mut needed = for_users(sets);
     for set in sets.iter().filter(|set| set.age.is_live()) {
-        for package in &set.packages {
-            needed.extend(&package.sources);
-            if !package.is_voted || package.archives().any(|one| !roles.contains_key(&one.nar)) {
-                plan.build.entry(set.archive.nar).or_default().insert(package.attribute.clone());
-            }
-        }
+        needed.extend(set.packages.iter().flat_map(|package| &package.sources));
     }
     let needed_nars = BTreeSet::from_iter(needed.iter().map(|archive| archive.nar));
 
     // These archives stay, even beyond the limits.
     let mut decided = BTreeSet::new();
     for Stored { archive, role } in stored {
-        if matches!(role, None | Some(Role::Source)) || needed_nars.contains(&archive.nar) {
-            plan.lacks_room |= !limits.has_room(archive.size, *role);
-            limits.take(archive.size, *role);
+        let is_served = *role == Some(Role::Source) || needed_nars.contains(&archive.nar);
+        if is_served || role.is_none() {
+            plan.lacks_room |= !limits.has_room(archive.size, is_served);
+            limits.take(archive.size, is_served);
             decided.insert(archive.nar);
         }
     }
@@ -146,8 +146,14 @@ pub(super) fn plan(
         if !decided.insert(nar) {
             continue;
         }
-        match roles.get(&nar).copied() {
-            Some(role) if limits.has_room(size, role) => limits.take(size, role),
+        if !needed_nars.contains(&nar) {
+            limits.bytes = limits.bytes.saturating_sub(std::mem::take(&mut limits.headroom));
+        }
+
+        let role = roles.get(&nar).copied();
+        let is_served = role != Some(Some(Role::Step));
+        match role {
+            Some(_) if limits.has_room(size, is_served) => limits.take(size, is_served),
             Some(_) => {
                 plan.evict.push(nar);
                 // A less important archive must not stay only because it is smaller.
@@ -156,14 +162,38 @@ pub(super) fn plan(
                 }
             }
             None if !limits.seeds || unavailable.contains(&nar) => {}
-            None if limits.has_room(size, None) => {
-                limits.take(size, None);
+            None if limits.has_room(size, is_served) => {
+                limits.take(size, is_served);
                 plan.download.push(archive);
             }
             None => plan.lacks_room |= needed_nars.contains(&nar),
         }
     }
     plan
+}
+
+/// Returns the attributes that a member must build, by their set.
+fn unfinished(
+    sets: &[Set],
+    is_stored: impl Fn(&NarHash) -> bool,
+) -> BTreeMap<NarHash, BTreeSet<String>> {
+    let mut attributes = BTreeMap::<NarHash, BTreeSet<String>>::new();
+    for set in sets {
+        for package in &set.packages {
+            let is_unfinished = if set.age.is_live() {
+                !package.is_voted || package.archives().any(|one| !is_stored(&one.nar))
+            } else {
+                // An earlier version needs no further votes, so only its builders replace a loss.
+                package.stands_in
+                    && package.is_voted
+                    && package.outputs.iter().any(|one| !is_stored(&one.nar))
+            };
+            if is_unfinished {
+                attributes.entry(set.archive.nar).or_default().insert(package.attribute.clone());
+            }
+        }
+    }
+    attributes
 }
 
 /// Returns the archives that are kept while there is room, with the most important first.
@@ -248,18 +278,40 @@ mod tests {
             (ALL, 70, 100, "", "o12", false),
             (ALL, 60, 100, "", "ro12", false),
             (ALL, 0, 100, "", "ro12", true),
-            (ALL, 100, 70, "", "o", false),
+            (ALL, 100, 70, "", "", false),
+            (ALL, 100, 60, "", "o", false),
             ("", 100, 100, "CcSRrO", "", false),
             ("", 30, 100, "CcS", "", false),
             ("", 20, 100, "Cc", "", true),
             ("rR", 40, 100, "CcS", "r", false),
         ] {
-            let limits = Limits { seeds: true, bytes, served_bytes };
+            let limits = Limits { seeds: true, bytes, served_bytes, headroom: 0 };
             let plan = plan(&sets(), &stored(present), &[].into(), limits);
 
             let downloaded = names(plan.download.iter().map(|archive| archive.nar));
             let found = (&*downloaded, &*names(plan.evict), plan.lacks_room);
             assert_eq!(found, (download, evict, lacks_room), "{present} {limits:?}");
+        }
+    }
+
+    #[test]
+    fn only_needed_archives_take_the_headroom() {
+        let limits = Limits { seeds: true, bytes: 50, headroom: 30, ..Limits::NONE };
+        let plan = plan(&sets(), &stored("1rR"), &[].into(), limits);
+
+        assert_eq!(names(plan.download.iter().map(|archive| archive.nar)), "CcS");
+        assert_eq!((&*names(plan.evict), plan.lacks_room), ("r1", false));
+    }
+
+    #[test]
+    fn lost_version_that_users_still_get_is_built_again_by_its_builders() {
+        for (present, is_voted, builds) in [("cS", true, "O"), ("cS", false, ""), ("cSo", true, "")]
+        {
+            let mut sets = sets();
+            sets[2].packages[0].stands_in = true;
+            sets[2].packages[0].is_voted = is_voted;
+            let plan = plan(&sets, &stored(present), &[].into(), Limits::NONE);
+            assert_eq!(names(plan.build.into_keys()), builds, "{present}");
         }
     }
 

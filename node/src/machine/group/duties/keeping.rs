@@ -33,8 +33,11 @@ const REVIEW_INTERVAL: Duration = Duration::from_mins(10);
 /// Time after its due date from which a package without a quorum is reported.
 const OVERDUE_AFTER: Duration = Duration::from_hours(1);
 
-/// Number of bytes that an eviction frees beyond the minimum, because the journal grows too.
-const SLACK_BYTES: u64 = 1 << 20;
+/// An eviction frees an eighth of the archives' size beyond the minimum of the disk, within these
+/// bounds. Otherwise, each build on a disk that is full of old sets would fall below that minimum.
+const HEADROOM_DIVISOR: u64 = 8;
+const HEADROOM_BYTES_MIN: u64 = 1 << 20;
+const HEADROOM_BYTES_MAX: u64 = 4 << 30;
 
 /// Maximum time to wait until no command uses the store, and the interval between the attempts.
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -109,19 +112,24 @@ impl Keeper {
         let sets = self.survey.take(call, store, &duties.group)?;
         self.needed = upkeep::for_users(&sets).iter().map(|archive| archive.nar).collect();
         self.failed.retain(|nar, _| !store.contains(nar));
+        // A disk without room for marks must still be freed.
+        let has_marked = survey::mark_old_set(call, store, &duties.group).unwrap_or(false);
         let stored = survey::stored(store, &duties.group)?;
         let postponed =
             self.failed.iter().filter(|(_, retry)| !retry.is_due()).map(|(nar, _)| *nar);
         let mut plan =
             upkeep::plan(&sets, &stored, &postponed.collect(), limits(store, &duties, &stored));
 
+        // Until all old sets are marked, their archives look like the owner's, and displace newer ones.
+        if has_marked && !plan.evict.is_empty() {
+            plan = Plan::default();
+        }
         self.make_room(call, store, &mut plan, now.is_disk_short)?;
         let batch = &plan.download[..plan.download.len().min(DOWNLOADS_MAX)];
         let downloaded = self.download(call, store, batch)?;
         if duties.seeds {
             offer(call, store, &sets)?;
         }
-        let has_marked = batch.is_empty() && survey::mark_old_set(call, store, &duties.group)?;
         survey::release_old_sets(store, &sets, duties.keeps_history(store)?)?;
 
         let overdue =
@@ -237,12 +245,14 @@ fn offer(call: &Call, store: &Store, sets: &[Set]) -> Result<()> {
 fn limits(store: &Store, duties: &Duties, stored: &[Stored]) -> Limits {
     let used: u64 = stored.iter().map(|one| one.archive.size).sum();
     let free = free_space(store.home()).unwrap_or(u64::MAX);
-    let disk = used.saturating_add(free).saturating_sub(FREE_BYTES_MIN + SLACK_BYTES);
+    let disk = used.saturating_add(free).saturating_sub(FREE_BYTES_MIN);
+    let wanted_free = (used / HEADROOM_DIVISOR).clamp(HEADROOM_BYTES_MIN, HEADROOM_BYTES_MAX);
 
     let served_bytes = if duties.seeds { duties.seed_bytes } else { u64::MAX };
     // A member's steps exceed the default size, and the next set needs most of them again.
     let bytes = if duties.is_size_stated { disk.min(served_bytes) } else { disk };
-    Limits { seeds: duties.seeds, bytes, served_bytes }
+    let headroom = wanted_free.saturating_sub(disk - bytes);
+    Limits { seeds: duties.seeds, bytes, served_bytes, headroom }
 }
 
 /// Returns `false` if the store has stayed in use.
