@@ -178,8 +178,13 @@ impl Keys {
 
     /// Returns the attester's current and earlier public keys.
     pub fn attesters(&self) -> Result<Vec<AttesterKey>, KeyFileError> {
-        let keys = self.retired().chain([self.path()]).filter_map(|path| read(&path).transpose());
-        keys.map(|key| Ok(key?.attester())).collect()
+        Ok(self.current_and_retired()?.iter().map(KeyFile::attester).collect())
+    }
+
+    /// Returns the attester's earlier keys, and then the current one.
+    #[doc(hidden)]
+    pub fn current_and_retired(&self) -> Result<Vec<KeyFile>, KeyFileError> {
+        self.retired().chain([self.path()]).filter_map(|path| read(&path).transpose()).collect()
     }
 
     /// Returns the path of the admin's key.

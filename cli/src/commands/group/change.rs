@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 
-use node::machine::{MemberError, group::pushing};
+use node::machine::{
+    Changes, MemberError,
+    group::{pushing, rival_versions},
+};
 use report::exit::{CliError, Code};
 
 use super::{draft::Draft, join::tell_how_to_publish, review_draft, warn_of_exposed_admin};
@@ -46,9 +49,17 @@ impl Change {
         warn_of_exposed_admin(context, &document, self.push.is_some())?;
 
         // The review has shown only this change. An earlier one may be a thief's.
+        let split = rival_versions::find(machine)?;
         let plan = call.plan_join(document.clone(), None)?;
         let is_agreed_so_far = machine.open_change()?.is_none();
         call.join(if is_agreed_so_far { plan } else { plan.without_agreeing() })?;
+
+        // Machines leave the other branch of a split only for a version with a greater number.
+        while split.iter().flatten().any(|tip| tip.terms().number >= document.terms().number) {
+            document = call.draft_group(&Changes::default())?;
+            call.sign_group(&mut document)?;
+            call.join(call.plan_join(document.clone(), None)?.without_agreeing())?;
+        }
 
         let Some(place) = self.push.or(pushing::remembered(machine)?) else {
             tell_how_to_publish(context, &document);

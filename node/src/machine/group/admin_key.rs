@@ -3,10 +3,14 @@
 //! A node needs the store's own key all the time, so an intruder on the machine can use that key.
 //! An admin therefore has a second one in `keys/admin`, whose passphrase is stored nowhere.
 
-use attest::{AttestError, key::KeyFile};
+use attest::{
+    AttestError,
+    key::{Doubt, KeyFile},
+};
 use protocol::key::AttesterKey;
 use trust::group::{Document, GroupError};
 
+use super::contact::Contact;
 use crate::machine::{Call, Error, Machine, Reach, Result};
 
 #[doc(hidden)]
@@ -16,9 +20,10 @@ impl Machine {
         Ok(self.keys().admin()?.map_or_else(|| self.key(), Ok)?.attester())
     }
 
-    /// Returns the keys of this store that can be admins.
+    /// Returns the keys of this store that can be admins. A key that was rotated without the group's
+    /// knowledge is still an admin, and must be able to pass that role on.
     fn admin_keys(&self) -> Result<Vec<KeyFile>> {
-        Ok(self.keys().admin()?.into_iter().chain(self.keys().load()?).collect())
+        Ok(self.keys().admin()?.into_iter().chain(self.keys().current_and_retired()?).collect())
     }
 
     /// Returns this store's keys that are admins of one of these versions.
@@ -31,7 +36,7 @@ impl Machine {
 
     /// Decrypts one of [`Machine::admin_keys`].
     pub(super) fn unlock_admin(&self, key: KeyFile) -> Result<KeyFile> {
-        if Some(key.attester()) == self.keys().attester()? || key.is_available() {
+        if self.keys().attesters()?.contains(&key.attester()) || key.is_available() {
             return self.unlock(key);
         }
         let passphrase = self.frontend.admin_passphrase().map_err(Error::Passphrase)?;
@@ -61,16 +66,29 @@ impl Call {
         let keys = self.machine.keys();
         let own = keys.attesters()?;
         let is_sole_member = version.members().iter().all(|(_, member)| own.contains(&member.key));
-        // Without nodes, every version is on the mirrors.
-        let has_seen_all = !self.machine.group_has_nodes()?
-            && self.last_contact().is_some_and(|contact| contact.has_working_mirror());
-        if is_sole_member || has_seen_all || keys.doubt()?.is_none() {
+        // An admin must be able to replace a key that a thief uses.
+        let lag = || {
+            keys.doubt().map(|doubt| {
+                doubt.filter(|doubt| matches!(doubt, Doubt::Restored | Doubt::Rebooted))
+            })
+        };
+        let Some(doubt) = lag()?.filter(|_| !is_sole_member) else { return Ok(()) };
+
+        // Without nodes, every version is on a mirror. The backup may have included one of them.
+        let has_seen_all = |contact: Contact| {
+            let are_all_heard = contact.faults().is_some_and(|faults| faults.is_empty());
+            contact.has_working_mirror() && (doubt == Doubt::Rebooted || are_all_heard)
+        };
+        if !self.machine.group_has_nodes()? && self.last_contact().is_some_and(has_seen_all) {
             return Ok(());
         }
 
-        // The check gives the peers time to vouch. Its other findings concern only votes.
-        let _ = self.attester(self.machine.key()?, Reach::Peers).check(&self.machine.store()?);
-        if let Some(doubt) = keys.doubt()? {
+        // The check gives the peers time to vouch, which they never do for a revoked key.
+        let checked =
+            self.attester(self.machine.key()?, Reach::Peers).check(&self.machine.store()?);
+        if let Some(doubt) = lag()?
+            && !matches!(checked, Err(AttestError::Void { .. }))
+        {
             return Err(AttestError::from(doubt).into());
         }
         match self.machine.group()? {

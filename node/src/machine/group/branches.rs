@@ -28,6 +28,10 @@ impl Call {
         for version in trust.unknown_versions(own, machine.cache())? {
             tips.extend(sources.get(version)?);
         }
+        // A key that has equivocated after a restore can no longer say which branch it follows.
+        if !trust.voters().ineligible().is_empty() {
+            tips.extend(self.offers_for_next(own.current())?);
+        }
         for known in split.iter().flatten() {
             tips.push(self.last_successor(known)?);
         }
@@ -61,6 +65,16 @@ impl Call {
             }
         }
         Ok(false)
+    }
+
+    /// Returns the unverified versions that peers have with the number after that of `own`.
+    fn offers_for_next(&self, own: &Document) -> Result<Vec<Document>> {
+        let number = own.terms().number + 1;
+        let files = self.block_on(self.machine.handle().versions(number, None))?;
+        let offers = files.iter().flat_map(|file| Document::parse(file.as_bytes()));
+        Ok(offers
+            .filter(|offer| offer.first() == own.first() && offer.terms().number == number)
+            .collect())
     }
 
     /// Returns the last version that the sources have on the branch of `version`.
@@ -122,6 +136,10 @@ impl Machine {
     fn switch_branch(&self, own: &Chain, branch: &Chain) -> Result<bool> {
         let mut agreed = Agreement::read(self.home(), own)?.agreed(own);
         if branch.find(&own.current().acknowledgement()).is_none() {
+            // Versions that an admin has lost with a disk must not silently undo a later fix.
+            if rival_versions::has_chosen_against(self, own.current(), branch)? {
+                return Ok(false);
+            }
             let Some(counterpart) = branch.agreed_after_switch(own, agreed) else {
                 return Ok(false);
             };

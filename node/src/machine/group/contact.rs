@@ -150,7 +150,7 @@ impl Call {
     fn run_round(&self, store: &Arc<Store>, timeouts: Timeouts) -> Result<()> {
         let mut temporary = None;
         let mut replaced = None;
-        let contact = loop {
+        let mut contact = loop {
             let group = self.machine.group_file().read()?;
             let typed = match (&self.request.author, &group) {
                 (Some(author), _) => Some(author.address.clone()),
@@ -180,15 +180,21 @@ impl Call {
             // A new version may have other members, mirrors and nodes.
             if chain != group.chain {
                 self.machine.adopt(&chain)?;
-            } else if !self.with_contact(&contact).compare_branches(store, &chain)? {
-                rival_versions::check(&self.machine).inspect_err(|_| self.forget_mirrors())?;
-                self.confirm_feed(&contact, self.running_status()?.as_ref())?;
-                break contact;
+            } else {
+                // The acknowledgements that reveal another branch may be only in the excerpts.
+                contact.light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
+                if !self.with_contact(&contact).compare_branches(store, &chain)? {
+                    rival_versions::check(&self.machine).inspect_err(|_| self.forget_mirrors())?;
+                    self.confirm_feed(&contact, self.running_status()?.as_ref())?;
+                    break contact;
+                }
             }
             replaced.get_or_insert_with(|| group.chain.current().clone());
         };
-        let light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
-        *lock(&self.request.contact) = Some(Contact { at: Instant::now(), light, ..contact });
+        if contact.light.is_none() {
+            contact.light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
+        }
+        *lock(&self.request.contact) = Some(Contact { at: Instant::now(), ..contact });
         if let Some(standing) = self.record_news(store)? {
             self.machine.notify(Event::Standing(&standing));
             // This comes last, because the sets are downloaded from the sources of this round.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use local::records::Records;
 use protocol::id::GroupId;
-use trust::group::{Document, GroupError};
+use trust::group::{Chain, Document, GroupError};
 
 use crate::machine::{Machine, Result};
 
@@ -65,6 +65,19 @@ pub fn has_signed_rival(machine: &Machine, draft: &Document) -> Result<bool> {
     let mut all = signed(machine).read::<BTreeSet<GroupId>>()?;
     let rivals = draft.terms().previous.and_then(|previous| all.remove(&previous.to_string()));
     Ok(rivals.into_iter().flatten().any(|rival| rival != draft.id()))
+}
+
+/// Returns `true` if this store has signed the last version of `own`, and no later one of `branch`.
+pub(super) fn has_chosen_against(
+    machine: &Machine,
+    own: &Document,
+    branch: &Chain,
+) -> Result<bool> {
+    let all = signed(machine).read::<BTreeSet<GroupId>>()?;
+    let is_signed = |version: &Document| all.values().any(|ids| ids.contains(&version.id()));
+    let mut later =
+        branch.versions().iter().filter(|other| other.terms().number > own.terms().number);
+    Ok(is_signed(own) && !later.any(is_signed))
 }
 
 pub(super) fn has_signed_successor(machine: &Machine, version: &Document) -> Result<bool> {

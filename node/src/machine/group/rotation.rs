@@ -6,17 +6,20 @@ use protocol::key::AttesterKey;
 use trust::group::Document;
 
 use super::rival_versions;
-use crate::machine::{Call, Changes, Result, error::extra::ExtraError};
+use crate::machine::{Call, Changes, Error, Result, error::extra::ExtraError};
 
 #[doc(hidden)]
 impl Call {
     /// Returns `true` if `key` is an admin. Fails if it cannot pass that role on by itself now.
     pub fn must_pass_role(&self, key: AttesterKey) -> Result<bool> {
         let is_admin = |group: &Document| group.terms().admins.contains(&key);
-        if self.machine.group()?.filter(is_admin).is_none() {
-            return Ok(false);
-        }
-        let Some(group) = self.latest_group()?.filter(is_admin) else { return Ok(false) };
+        let was_admin = self.machine.group()?.is_some_and(|group| is_admin(&group));
+        let latest = match self.latest_group() {
+            // A fault of the group, such as a split, must not keep an ordinary member from rotating.
+            Err(Error::Group(_)) if !was_admin => None,
+            latest => latest?,
+        };
+        let Some(group) = latest.filter(is_admin) else { return Ok(false) };
 
         if group.terms().threshold > 1 {
             return Err(ExtraError::RotatesAdmin(key).into());
