@@ -21,6 +21,7 @@ use crate::{
     lag::{self, Decision, Hindrance, Lag, SETS_BEHIND_MAX, Urgency},
     machine::{
         Call, Error, MemberError, Project, Reach, Result, error::extra::ExtraError, notice::Notice,
+        votes::judging::needs_own_vote,
     },
     trails::{Step, Trail},
 };
@@ -65,6 +66,11 @@ impl Call {
         let _connected = self.connect(&store, Reach::Peers)?;
         let Some(newest) = self.unaccepted(current, attribute)? else { return Ok(None) };
         if self.is_installed(&store, current, attribute, &newest)? {
+            return Ok(None);
+        }
+        // A policy that needs this machine's own build would wait for the members in vain.
+        if matches!(&newest.hindrance, Hindrance::Votes { verdict, .. } if needs_own_vote(verdict))
+        {
             return Ok(None);
         }
 

@@ -13,7 +13,7 @@ use crate::machine::{
     install::{
         candidates::{Candidate, shorten},
         saved_bills,
-        setbacks::Setbacks,
+        setbacks::{Setbacks, concerns_all},
     },
     notice::Notice,
 };
@@ -107,11 +107,12 @@ impl Call {
         let announced = self.announce_builds(&store, packages, options);
         // Only a second look at each package shows which of them have caused the error.
         let is_announced = announced.is_ok();
-        let _node = match setbacks {
-            Setbacks::Collected(_) if candidates.len() > 1 && self.machine.group()?.is_some() => {
-                announced.ok().flatten()
-            }
-            _ => announced?,
+        let spares_others = matches!(setbacks, Setbacks::Collected(_))
+            && candidates.len() > 1
+            && self.machine.group()?.is_some();
+        let _node = match announced {
+            Err(error) if spares_others && !concerns_all(&error) => None,
+            announced => announced?,
         };
 
         let mut programs = Programs::new();

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use protocol::name::Name;
 use run::profile::Selection;
 
-use crate::machine::{Call, Error, Result};
+use crate::machine::{Call, Error, Result, error::extra::ExtraError};
 
 /// The treatment of the errors of single packages.
 pub enum Setbacks {
@@ -25,10 +25,11 @@ impl Setbacks {
         from: &Selection,
         error: Error,
     ) -> Result<()> {
-        let concerns_all = matches!(error, Error::Interrupted | Error::Group(_) | Error::Member(_));
         match self {
             Self::Collected(errors)
-                if !concerns_all && from.file.is_none() && call.machine.group()?.is_some() =>
+                if !concerns_all(&error)
+                    && from.file.is_none()
+                    && call.machine.group()?.is_some() =>
             {
                 errors.insert(name.clone(), error);
                 Ok(())
@@ -42,5 +43,22 @@ impl Setbacks {
             Self::Fatal => BTreeMap::new(),
             Self::Collected(errors) => errors,
         }
+    }
+}
+
+/// Returns `true` for an error that no single package has caused.
+pub(super) fn concerns_all(error: &Error) -> bool {
+    match error {
+        Error::Interrupted | Error::Group(_) | Error::Member(_) => true,
+        Error::Io(error) => matches!(
+            ExtraError::inside(error),
+            Some(
+                ExtraError::Declined
+                    | ExtraError::RuleNotAgreed
+                    | ExtraError::NodesUnreached
+                    | ExtraError::Unreached(_)
+            )
+        ),
+        _ => false,
     }
 }
