@@ -60,13 +60,16 @@ class Archives(Story):
         self.begin()
         first_set, oldest = self.world.newest_set()["nar"], self.accepted()
         recent = [nar for _ in range(4) for nar in self.hurry()]
+        self.publish()
+        until(lambda: self.ann.log().count("built `") >= 12)
+        waiting = [output["nar"] for output in self.ann.json("build -f set a b")]
         self.world.stop(self.ann)
         # An earlier release has written no marks.
         shutil.rmtree(self.ann.store / "stock")
 
         self.ann.run("store gc")
 
-        self.assertTrue(all(map(self.ann.has, [first_set, *recent])))
+        self.assertTrue(all(map(self.ann.has, [first_set, *recent, *waiting])))
         self.assertFalse(any(map(self.ann.has, oldest)))
 
     def test_short_disk_loses_steps_then_old_outputs_and_nothing_else(self):
@@ -98,6 +101,30 @@ class Archives(Story):
         until(lambda: any(build["name"] == "b" for build in self.ann.json("status")))
         self.hurry()
         self.assertIn("stopped `b`", self.ann.log())
+
+    def test_damaged_input_gives_no_false_vote(self):
+        self.begin()
+        events.damage(self.world, "ann")
+
+        self.hurry()
+
+        self.uma.run("install a b")
+        self.assertEqual(self.world.installed(self.uma), {"a": 2, "b": 2})
+        self.assertNotIn("failed", self.ann.run("attest list self"))
+
+    def test_lost_version_that_users_still_get_is_built_again(self):
+        self.begin()
+        _, old = self.accepted()
+        self.publish("", BROKEN)
+        self.world.skip(4 * DAY)
+        self.accepted("a")
+
+        events.damage(self.world, "ann")
+
+        user = self.newcomer()
+        until(lambda: user.can("install b"), pause=1)
+        until(lambda: self.ann.has(old) and "archives" not in kinds(self.ann))
+        self.assertEqual(self.world.installed(user), {"b": 1})
 
     def test_new_member_gets_a_vanished_source_and_every_version(self):
         web = self.world.mirror("web")
@@ -157,6 +184,20 @@ class Care(Story):
         self.assertIn("without the other admins", self.ann.shell("assize key rotate").stderr)
         self.assertEqual(self.ann.key(), key)
 
+    def test_admin_who_has_rotated_without_joining_still_signs(self):
+        self.begin()
+        heir = self.world.visitor
+        self.ann.run(f"group draft --admin {heir.key()} --remove {self.ann.key()} >draft")
+        for admin in (self.ann, heir):
+            admin.run("group sign draft --yes")
+        self.ann.join("draft")
+
+        heir.run("key rotate")
+
+        heir.join(self.ann.link())
+        heir.start().run("group change --yes")
+        until(lambda: len(self.world.documents(self.ann)) == 3)
+
     def split(self, options):
         """Gives Ben and Uma another version 2 than Ann's."""
         (ben,) = self.begin("ben")
@@ -175,6 +216,26 @@ class Care(Story):
         ben = self.split("")
         self.hurry()
         self.assertNotIn("split", kinds(self.ann) | kinds(ben))
+
+    def test_longer_lost_branch_does_not_undo_a_fix(self):
+        (ben,) = self.begin("ben")
+        events.backup(self.world, "ann")
+        for _ in range(3):
+            self.assertTrue(self.world.change())
+        until(lambda: self.has_newest(ben) and len(self.world.documents(ben)) == 4)
+        self.world.stop(ben)
+        events.restore(self.world, "ann")
+        self.ann.run("attest publish --force")
+        self.publish("--delay 0s")
+        fix = self.world.newest_set()
+
+        self.world.start(ben)
+        until(lambda: "split" in kinds(self.ann), pause=1)
+        self.assertEqual(self.world.newest_set(), fix)
+
+        self.assertTrue(self.world.change())
+        until(lambda: self.has_newest(ben), pause=1)
+        self.assertEqual(self.world.documents(ben)[-1]["packages"], [fix])
 
     def test_retired_admin_and_one_member_cannot_stop_the_group(self):
         ben, _ = self.begin("ben", "cy")
@@ -230,6 +291,26 @@ class Conditions(Story):
         self.assertTrue(self.world.change())
         until(lambda: page(self.ann, "health") == "ok\n200")
 
+    def test_small_limit_low_disk_and_lost_server_reach_the_operator(self):
+        (ben,) = self.begin("ben")
+
+        def is_sent(machine, words):
+            return until(lambda: self.world.skip(20) or words in self.world.inbox(machine), pause=1)
+
+        self.world.resize(self.ann, 3 * GIB)
+        is_sent(self.ann, "the disk has only")
+        self.assertRegex(page(self.ann, "health"), "(?s)^ok.*the disk has only.*200$")
+
+        self.ann.configure(f"{{ seed: {{ bytes: 1 }}, alert: ['sh', '-c', 'cat >>{self.ann.directory}/inbox'] }}")
+        is_sent(self.ann, "raise `seed.bytes`")
+        self.assertRegex(page(self.ann, "health"), "(?s)no room.*503$")
+        self.assertTrue(self.newcomer().can("fetch a b"))
+
+        self.world.stop(self.ann)
+        is_sent(ben, "no node of the group can be reached")
+        self.world.start(self.ann)
+        until(lambda: "network" not in kinds(ben), pause=1)
+
     def test_missing_compiler_and_fast_clock_are_named(self):
         (ben,) = self.begin("ben")
         compiler = next(iter(json.loads((REPOSITORY / "packages/go/files.json").read_text()).values()))
@@ -280,6 +361,18 @@ class Versions(Story):
         until(lambda: user.can("group show") and self.has_newest(user))
         user.run("upgrade --yes")
         self.assertEqual(self.world.installed(user), {"a": 2})
+
+    def test_user_who_trusts_only_their_own_builds_does_not_wait_for_votes(self):
+        self.begin()
+        self.uma.configure("{ policy: 'local-only' }")
+        self.uma.run("install a --yes")
+        self.publish()
+        self.world.skip(4 * DAY)
+        until(lambda: self.uma.can("group show") and self.has_newest(self.uma))
+
+        self.uma.run("upgrade --yes")
+
+        self.assertEqual(self.world.installed(self.uma), {"a": 2})
 
     def test_upgrade_does_not_go_back_after_a_retraction(self):
         (ben,) = self.begin("ben")
