@@ -343,6 +343,17 @@ impl Store {
         Ok(())
     }
 
+    /// Like [`Store::check_nar`], but also detects a failing disk. Such an archive is moved to the
+    /// quarantine.
+    #[doc(hidden)]
+    pub fn rehash_nar(&self, nar: &NarHash) -> Result<(), GetError> {
+        self.check_nar(nar)?;
+        match self.quarantine_if_damaged(nar)? {
+            Some(source) => Err(GetError::Damaged { hash: *nar, source }),
+            None => Ok(()),
+        }
+    }
+
     /// Opens an archive so that it can be read in place. The hash is not checked.
     ///
     /// # Errors

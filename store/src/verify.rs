@@ -19,7 +19,7 @@ use std::{
 use protocol::{id::NarHash, nar::Index as NarIndex};
 
 use crate::{
-    DamagedNar, DiskError, GetError, IndexError, NarFault, Notice, OpenError, RebuildReason, Store,
+    DamagedNar, DiskError, IndexError, NarFault, Notice, OpenError, RebuildReason, Store,
     VerifyReport,
     backend::{Backend, LocalBackend},
     disk::{self, IoContext as _},
@@ -81,17 +81,6 @@ impl Store {
             Ok(()) => Ok(None),
             Err(NarFault::Disk(error)) => Err(error),
             Err(fault) => disk::quarantine(&path, &self.home.quarantine).map(|_| Some(fault)),
-        }
-    }
-
-    /// Like [`Store::check_nar`], but also detects a failing disk. Such an archive is moved to the
-    /// quarantine.
-    #[doc(hidden)]
-    pub fn rehash_nar(&self, nar: &NarHash) -> Result<(), GetError> {
-        self.check_nar(nar)?;
-        match self.quarantine_if_damaged(nar)? {
-            Some(source) => Err(GetError::Damaged { hash: *nar, source }),
-            None => Ok(()),
         }
     }
 
