@@ -10,3 +10,12 @@ pub fn share_between_threads() {
         nix::libc::mallopt(nix::libc::M_ARENA_MAX, 2);
     }
 }
+
+/// Returns the free pages of the heaps to the system. glibc keeps those below a page that is in use.
+pub fn release_free_pages() {
+    // SAFETY: The call takes no pointer, and glibc locks each heap while it trims that heap.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    unsafe {
+        nix::libc::malloc_trim(0);
+    }
+}

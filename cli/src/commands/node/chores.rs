@@ -321,6 +321,9 @@ impl Shared {
                 .write("evicted", &format!("evicted {}", output::count(evicted, "archive")));
         }
         self.report("archives", troubles::from_upkeep(&kept));
+
+        // This step follows every build, download and new version, which all leave gaps in the heap.
+        platform::heap::release_free_pages();
         Ok(if downloaded > 0 { Pace::Busy } else { Pace::Idle })
     }
 
