@@ -68,6 +68,19 @@ fn light_club() -> Club {
 }
 
 #[test]
+fn excerpt_leads_to_the_branch_that_has_ended_a_split() {
+    let club = light_club();
+    club.ok("for draft in lost kept; do alice group draft $draft >$draft; alice -q group sign $draft -y; done
+        dave join lost -y; alice join kept -y; carol join kept -y");
+    club.ok("dave group show").has("lost, version 2");
+
+    club.ok("change; carol join club.group -y; push carol");
+
+    club.ok("dave group show").has("kept, version 3");
+    club.ok("dave fetch a; dave attest list carol | wc -l | grep -x 0");
+}
+
+#[test]
 fn many_claims_about_one_action_need_the_whole_feed() {
     let club = light_club();
     (0..33).for_each(|_| grow(&club, 0..256));

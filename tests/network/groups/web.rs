@@ -92,6 +92,20 @@ fn passing_fault_is_awaited_and_starts_no_build() {
 }
 
 #[test]
+fn declined_upgrade_builds_no_package() {
+    let club = Club::new(Host::nginx(""));
+    club.ok("echo '+ { other: super.app, packageIndex:: { [name]: { cost: { builds: 3, cpuSeconds: 600, memoryMiB: 1, sizeMiB: 1 } } for name in [\"app\", \"other\"] } }' >>set/build.jsonnet
+        change club --as alice --packages set --only a --mirror $URL/alice; alice group build; alice --json push $DEST/alice | jq -r .data.link >link
+        join dave; dave install app; dave install other --as other
+        sed -i s/third/fourth/ set/build.jsonnet; change --packages set --delay 0s; alice group build; push alice");
+
+    let said =
+        club.exits(1, "printf 'n\\ny\\ny\\n' | script -qec 'assize --home dave upgrade' /dev/null");
+
+    said.has("did not agree").lacks("built app").lacks("assize remove");
+}
+
+#[test]
 fn long_build_needs_consent_on_a_terminal() {
     let club = Club::new(Host::nginx(""));
     club.ok("echo '+ { packageIndex:: { app: { cost: { builds: 3, cpuSeconds: 600, memoryMiB: 1, sizeMiB: 1 } } } }' >>set/build.jsonnet
