@@ -51,6 +51,10 @@ def replace_key(world, machine):
         events.backup(world, machine.name)
 
 
+def publish_again(world, machine):
+    world.publish("--delay 0s")
+
+
 # Each row has the words of an alert, and what a person does who reads them.
 ADVICE = {
     "make room on the disk": make_room,
@@ -61,7 +65,7 @@ ADVICE = {
     "run `assize join` to review": lambda world, machine: machine.can("join --yes"),
     "^dissent": remove_liars,
     "to run `assize node start`": call_members,
-    "mend it with `assize group change --packages`": lambda world, machine: world.publish("--delay 0s"),
+    "(mend it|supply it again) with `assize group change --packages`": publish_again,
 }
 
 

@@ -164,6 +164,23 @@ class Care(Story):
         self.hurry()
         self.assertEqual(len(self.world.documents(self.uma)), 3)
 
+    def test_set_that_was_lost_with_the_server_is_supplied_again(self):
+        (ben,) = self.begin("ben")
+        events.backup(self.world, "ann")
+        self.world.stop(ben)
+        self.publish("--delay 0s")
+        version = json.loads((self.ann.store / "group.json").read_text())["documents"][-1]
+        (self.world.directory / "version").write_text(version)
+        self.world.stop(self.ann)
+        ben.shell("assize join version --yes")
+        events.restore(self.world, "ann")
+        events.come_back(self.world)
+        until(lambda: "supply it again" in self.ann.run("node status"), pause=1)
+
+        until(lambda: self.world.change("--packages set"), pause=1)
+
+        self.accepted()
+
     def test_sole_member_goes_on_after_a_rotation_and_a_restore(self):
         self.begin()
         self.assertIn("makes the new key its admin", self.ann.run("key rotate"))

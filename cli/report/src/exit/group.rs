@@ -69,7 +69,7 @@ impl From<MemberError> for CliError {
                 with(Code::Unreachable).hint("run `assize group show` to check the mirrors")
             }
             MemberError::Set(_) => {
-                with(Code::Unreachable).hint("run `assize group show` to check the mirrors and nodes; if they answer, the admin who drafted the set must push it, or start their node")
+                with(Code::Unreachable).hint("run `assize group show` to check the mirrors and nodes; if they answer, the admin who drafted the set must push it, start their node, or supply it again with `assize group change --packages`")
             }
             MemberError::PeersOnly => with(Code::Usage)
                 .hint("to publish everything that is shared, add `--archives outputs`"),
