@@ -29,7 +29,8 @@ SUITES = "tests/packages/twins/suites.toml"
 COMMIT = "git -c user.name=a -c user.email=a@example.org commit -q --allow-empty -m a"
 COLUMNS = ["name", "result", "date", "commit", "seconds", "key", "output"]
 SET = """
-local assize = import 'assize.libsonnet', tools = assize.tools(assize.source('files.wasm'), null);
+local assize = import 'assize.libsonnet';
+local tools = assize.tools(assize.source('files.wasm') { prebuilt:: 'Copied from the seeds' }, null);
 { [it]: tools.write({ name: it, file: 'text', text: (import 'texts.json')[it] }) for it in ['one', 'two'] }
 """
 
