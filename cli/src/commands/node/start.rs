@@ -31,8 +31,7 @@ impl Run {
     /// Starts the node in another process, and waits until it responds.
     pub(super) fn start(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = context.call();
-        if let Ok(node) = NodeClient::connect(context.machine.home()) {
-            let status = call.block_on(async move { node.status().await })??;
+        if let Some(status) = running_status(context)? {
             context.tell(&format!("{} is already running", status.node));
             if context.json {
                 output::json("status", &status)?;
@@ -141,6 +140,16 @@ async fn first_status(node: &NodeClient, listens: bool) -> Result<NodeStatus, Co
         }
         known = status.addresses.len();
         tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Returns `None` if no node is running. One that has just been killed can accept a last connection.
+fn running_status(context: &Context) -> Result<Option<NodeStatus>, CliError> {
+    let home = context.machine.home();
+    let Ok(node) = NodeClient::connect(home) else { return Ok(None) };
+    match context.call().block_on(node.status())? {
+        Err(_) if NodeClient::connect(home).is_err() => Ok(None),
+        status => Ok(Some(status?)),
     }
 }
 
