@@ -103,9 +103,6 @@ def obstacle_for(world, user):
         # The message tells the user what to do.
         if "`assize join` to review" in done.stderr:
             user.can("join --yes")
-        # An old user rightly waits for the members of the agreed rule, and the message names them.
-        elif "(the last agreed rule)" in done.stderr:
-            events.come_back(world)
         return f"no download: {user.name}: {done.stderr[-900:]}"
 
     versions, current = world.installed(user), world.version_of_set[world.newest_set()["nar"]]
