@@ -22,11 +22,21 @@ pub struct SourceLocation {
 impl SourceLocation {
     /// Returns the location of the byte at offset `byte` of `text`.
     pub(super) fn from_byte_offset(file: String, text: &str, byte: usize) -> Self {
-        let before = &text[..text.floor_char_boundary(byte)];
-        let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
-        let column = before.rsplit('\n').next().unwrap_or("").chars().count() + 1;
-        let fit = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-        Self { file, line: fit(line), column: fit(column) }
+        let mut location = Self { file, line: 1, column: 1 };
+        location.advance(&text[..text.floor_char_boundary(byte)]);
+        location
+    }
+
+    /// Moves to the end of the text that begins at this location.
+    pub(super) fn advance(&mut self, text: &str) {
+        for character in text.chars() {
+            if character == '\n' {
+                self.line = self.line.saturating_add(1);
+                self.column = 1;
+            } else {
+                self.column = self.column.saturating_add(1);
+            }
+        }
     }
 
     /// Returns the location of a whole file.

@@ -53,9 +53,9 @@ pub(super) struct Imports {
     /// Files that have been read but not yet requested by the evaluator.
     #[trace(skip)]
     read: RefCell<BTreeMap<PathBuf, Vec<u8>>>,
-    /// Files that are safe to parse, with their imports.
+    /// Files that are safe to parse, with their imports by the imported path.
     #[trace(skip)]
-    scanned: RefCell<BTreeMap<PathBuf, Vec<LocatedImport>>>,
+    scanned: RefCell<BTreeMap<PathBuf, BTreeMap<String, Vec<LocatedImport>>>>,
     /// The files that count towards `total_bytes`.
     #[trace(skip)]
     counted: RefCell<BTreeSet<PathBuf>>,
@@ -89,7 +89,7 @@ impl Imports {
     /// the path as a string literal.
     fn find(&self, from: &Path, path: &str) -> Option<LocatedImport> {
         let scanned = self.scanned.borrow();
-        let same = scanned.get(from)?.iter().filter(|found| found.import.path == path);
+        let same = scanned.get(from)?.get(path)?.iter();
         // If a file is imported both as code and as data, it will be parsed, so the code import
         // takes precedence.
         let rank = |found: &&LocatedImport| match found.import.kind {
@@ -160,8 +160,8 @@ impl Imports {
 
     fn is_also_data(&self, from: &Path, path: &str) -> bool {
         let scanned = self.scanned.borrow();
-        let mut imports = scanned.get(from).into_iter().flatten().map(|found| &found.import);
-        imports.any(|import| import.path == path && import.kind != Kind::Code)
+        let imports = scanned.get(from).and_then(|imports| imports.get(path));
+        imports.into_iter().flatten().any(|found| found.import.kind != Kind::Code)
     }
 
     /// Checks that a file is safe to parse, and stores its imports.
@@ -181,11 +181,19 @@ impl Imports {
             let at = found.at(&name, text);
             self.session.fail_at(Some(at), found.fault())
         })?;
-        let imports = imports.into_iter().map(|import| {
-            let at = SourceLocation::from_byte_offset(name.clone(), text, import.byte);
-            LocatedImport { import, at }
-        });
-        self.scanned.borrow_mut().insert(path.to_owned(), imports.collect());
+        // A set's main file has an import for each package, so its text must be read only once.
+        let mut located = BTreeMap::<String, Vec<LocatedImport>>::new();
+        let mut at = SourceLocation::from_byte_offset(name.clone(), text, 0);
+        let mut offset = 0;
+        for import in imports {
+            let next = text.floor_char_boundary(import.byte).max(offset);
+            at.advance(&text[offset..next]);
+            offset = next;
+            let same = located.entry(import.path.clone()).or_default();
+            same.push(LocatedImport { import, at: at.clone() });
+        }
+
+        self.scanned.borrow_mut().insert(path.to_owned(), located);
         self.read.borrow_mut().insert(path.to_owned(), bytes);
         if will_be_parsed {
             self.session.activity.parsing(name);

@@ -23,6 +23,10 @@ use crate::{
 /// Maximum number of warnings for one evaluation.
 const WARNINGS_MAX: usize = 20;
 
+/// Maximum number of fields in an object that is examined. Each field is compared with all others,
+/// and a larger object is a package set, whose fields are no settings.
+const FIELDS_MAX: usize = 256;
+
 /// Minimum length of the beginning that a suggestion shares with a name that is otherwise different.
 const PREFIX_CHARS_MIN: usize = 3;
 
@@ -105,7 +109,10 @@ struct Setting<'r> {
 }
 
 fn settings(record: &Record) -> impl Iterator<Item = Setting<'_>> {
-    record.layers.iter().flat_map(move |layer| {
+    let is_small = |layer: &&Layer| {
+        record.parts(&layer.object).map(|part| part.size).sum::<usize>() <= FIELDS_MAX
+    };
+    record.layers.iter().filter(is_small).flat_map(move |layer| {
         let fields = record.literals[layer.literal].fields.iter().enumerate();
         fields.map(move |(position, field)| Setting { record, layer, position, field })
     })

@@ -18,6 +18,17 @@ pub struct Notes {
     derivations: BTreeMap<DerivationId, Note>,
     /// The packages that were found in each source.
     pub vendored: BTreeMap<NarHash, BTreeSet<Declared>>,
+    /// In a list, the selected package or those in the selected object, by their attributes.
+    #[serde(default)]
+    pub packages: BTreeMap<String, Listed>,
+}
+
+/// The fields of a package, as far as no build is needed to reveal them.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Listed {
+    pub version: Option<String>,
+    pub description: Option<String>,
+    pub access: access::Access,
 }
 
 impl Notes {
@@ -132,6 +143,6 @@ impl Pending {
                 None => note.prebuilt.replace(text.clone()),
             };
         }
-        Notes { derivations: notes, vendored: BTreeMap::new() }
+        Notes { derivations: notes, ..Notes::default() }
     }
 }

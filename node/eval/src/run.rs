@@ -13,6 +13,7 @@ use super::{
     json,
     library::Globals,
     mistakes, nesting,
+    notes::{Listed, Notes},
     read::describe,
     session::{Activity, CALL_DEPTH_MAX, OnDerivation, Session},
     wire::Outcome,
@@ -268,30 +269,48 @@ impl Run {
     fn list(&mut self, selected: &Val, path: &Path) -> Result<Outcome> {
         let mut attributes = Vec::new();
         let mut versions = serde_json::Map::new();
+        let mut notes = Notes::default();
+        notes.packages.extend(self.known_fields(selected).map(|known| (path.to_string(), known)));
+
         if let (None, Val::Obj(object)) = (handle::token(selected)?, selected) {
             for name in object.fields() {
                 attributes.push(self.listed_attribute(object, &name, path));
-                if let Some(version) = self.known_version(object, &name) {
-                    versions.insert(path.join(&name).to_string(), version.into());
+                let Ok(Some(field)) = object.get(name.clone()) else { continue };
+                let Some(known) = self.known_fields(&field) else { continue };
+
+                let attribute = path.join(&name).to_string();
+                if let (Some(version), Ok(Some(Token::Derivation(_)))) =
+                    (&known.version, handle::token(&field))
+                {
+                    versions.insert(attribute.clone(), version.as_str().into());
                 }
+                notes.packages.insert(attribute, known);
             }
         }
         Ok(Outcome {
             attributes,
             json: Some(serde_json::Value::from(versions).to_string()),
+            notes,
             ..Outcome::default()
         })
     }
 
-    /// Returns the version of the derivation in a field, unless only a build could reveal it.
-    fn known_version(&self, object: &ObjValue, name: &IStr) -> Option<String> {
-        let Ok(Some(field)) = object.get(name.clone()) else { return None };
-        let Ok(Some(Token::Derivation(node))) = handle::token(&field) else { return None };
-        // Listing must not cause builds, so the questions that the version raises are dropped.
+    /// Returns `None` unless the value is a derivation or one of its outputs.
+    fn known_fields(&self, val: &Val) -> Option<Listed> {
+        let Ok(Some(Token::Derivation(node) | Token::Output(node, _))) = handle::token(val) else {
+            return None;
+        };
+
+        // Listing must not cause builds, so the questions that the fields raise are dropped.
         let unbuilt = self.session.unbuilt.take();
-        let version = node.metadata(&self.session, "version");
+        let text = |field| node.metadata(&self.session, field).unwrap_or_default();
+        let listed = Listed {
+            version: text("version"),
+            description: text("description"),
+            access: node.access(&self.session).unwrap_or_default(),
+        };
         self.session.unbuilt.replace(unbuilt);
-        version.ok()?
+        Some(listed)
     }
 
     fn listed_attribute(&self, object: &ObjValue, name: &IStr, path: &Path) -> Attribute {

@@ -49,6 +49,9 @@ use super::{
 /// Minimum size of a module for the baseline compiler. Smaller ones are optimized in a few seconds.
 const BASELINE_BYTES_MIN: usize = 2 << 20;
 
+/// Time for which unused baseline code stays. A use is recorded only every ten minutes.
+const BASELINE_GRACE: Duration = Duration::from_mins(15);
+
 /// Number of bytes of machine code to write at a time. Linux can then cache the code in huge pages.
 const RECEIVE_BYTES: u64 = 2 << 20;
 
@@ -210,7 +213,17 @@ impl Modules {
             }
         }
         self.refresh(&path, &mut verified, wasm, memory, code, compiling).await?;
+        self.remove_baseline(&hash);
         Ok(path)
+    }
+
+    /// Removes the baseline code of an optimized module, once no command is about to open it.
+    fn remove_baseline(&self, hash: &blake3::Hash) {
+        let Ok(code) = self.path(hash, Tier::Baseline) else { return };
+        if cache::is_unused_for(&code, BASELINE_GRACE) {
+            // The next use tries again, and garbage collection takes what is left.
+            let _ = cache::remove(&code).and_then(|()| cache::remove(&code.with_extension("b3")));
+        }
     }
 
     /// Makes sure that `path` contains the code of a module. `known` is its last verified version.
@@ -249,7 +262,11 @@ impl Modules {
     pub fn cached(&self, hash: &blake3::Hash) -> Option<PathBuf> {
         let path = self.path(hash, Tier::Optimized).ok()?;
         self.set_used(&path);
-        self.is_verified(&self.key().ok()?, &path).then_some(path)
+        let is_intact = self.is_verified(&self.key().ok()?, &path);
+        if is_intact {
+            self.remove_baseline(hash);
+        }
+        is_intact.then_some(path)
     }
 
     fn is_verified(&self, key: &[u8; 32], path: &Path) -> bool {

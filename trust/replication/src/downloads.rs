@@ -433,7 +433,10 @@ impl Replicator {
         else {
             return false;
         };
-        let (speed, zstd) = (link.speed, link.speed > 0 && link.speed < ZSTD_SPEED_MAX);
+        let speed = link.speed;
+        // A new link has the speed 0. Most programs have only one piece, so they would never be
+        // compressed if the link had to prove slow first.
+        let zstd = speed < ZSTD_SPEED_MAX;
         let download = &self.downloads.archives[&nar];
         let Some(piece) = download
             .crowd

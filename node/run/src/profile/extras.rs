@@ -14,7 +14,7 @@ use protocol::{name::Name, nar::Node};
 use serde_json::Value;
 use store::Archive;
 
-use super::{Installed, Profile, ProfileError, Programs, create, sync};
+use super::{CURRENT, Installed, Profile, ProfileError, Programs, create, sync};
 use crate::program::{read, resolve};
 
 const COMMANDS: &str = "commands";
@@ -68,8 +68,14 @@ fn other_programs(archive: &Archive, main: &Installed) -> BTreeMap<Name, String>
     all.into_iter().filter_map(command).collect()
 }
 
-/// Copies the completions, manual pages and licence texts of a package into a generation.
-fn copy_documents(archive: &Archive, command: &Name, generation: &Path) -> io::Result<()> {
+/// Copies the completions, manual pages and licence texts of a package into a generation. The
+/// `current` generation usually has them already.
+fn copy_documents(
+    archive: &Archive,
+    command: &Name,
+    generation: &Path,
+    current: &Path,
+) -> io::Result<()> {
     let mut directories =
         Vec::from_iter(COMPLETIONS.map(|(from, to)| (from.to_owned(), to.to_owned())));
     for (_, section) in entries(archive, "share/man") {
@@ -87,10 +93,26 @@ fn copy_documents(archive: &Archive, command: &Name, generation: &Path) -> io::R
             let Some(left) = room.checked_sub(content.len().max(4096)) else { continue };
             room = left;
             fs::create_dir_all(generation.join(&to))?;
-            fs::write(generation.join(&to).join(name.as_str()), content)?;
+            let file = Path::new(&to).join(name.as_str());
+            link_or_write(&current.join(&file), &generation.join(&file), content)?;
         }
     }
     Ok(())
+}
+
+/// Creates the file `new`, as a further name of `old` if that has the same content.
+fn link_or_write(old: &Path, new: &Path, content: &[u8]) -> io::Result<()> {
+    // Two packages can have one manual page, and writing to a link would change an earlier generation.
+    local::cache::remove(new)?;
+
+    let has_size = old.symlink_metadata().is_ok_and(|file| file.len() == content.len() as u64);
+    if has_size
+        && fs::read(old).is_ok_and(|bytes| bytes == content)
+        && fs::hard_link(old, new).is_ok()
+    {
+        return Ok(());
+    }
+    fs::write(new, content)
 }
 
 /// Returns the commands of a generation that have come with an installed one.
@@ -108,10 +130,11 @@ impl Profile {
         let mut taken =
             Vec::from_iter(programs.keys().map(Name::to_string).chain(["assize".into()]));
         let directory = generation.join(COMMANDS);
+        let current = self.generation_path(CURRENT).unwrap_or_else(|_| generation.into());
         for (owner, program) in programs {
             // A damaged archive must not keep the user from changing other programs.
             let Ok(archive) = self.archive(program) else { continue };
-            copy_documents(&archive, owner, generation)?;
+            copy_documents(&archive, owner, generation, &current)?;
             for name in other_programs(&archive, program).keys().map(Name::as_str) {
                 // The user has not typed this name, so it must not hide `sudo`.
                 let hides =
