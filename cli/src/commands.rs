@@ -213,6 +213,7 @@ impl Cli {
             let call = with_terms(&context.call(), &self.command, matches);
             let context = context.with_call(call).with_hints(hints.clone());
             check_layout(&self.command, &context)?;
+            let _node = keeps_node(&self.command).then(|| context.machine.keep_node());
 
             if matches!(self.command, Command::Audit(_)) && context.machine.group()?.is_some() {
                 context.call().require_whole_feeds(&context.machine.store()?)?;
@@ -240,6 +241,21 @@ fn with_terms(call: &Call, command: &Command, matches: &clap::ArgMatches) -> Cal
         call = call.with_whole_feeds();
     }
     call
+}
+
+/// Returns `false` for the commands that last, or that need the store or the keys for themselves. All
+/// others use one temporary node from their first request to their end.
+fn keeps_node(command: &Command) -> bool {
+    let lasts = matches!(
+        command,
+        Command::Node(_)
+            | Command::Dashboard(_)
+            | Command::Watch(_)
+            | Command::Demo(_)
+            | Command::Run(_)
+            | Command::Shell(_)
+    );
+    !lasts && !matches!(command, Command::Store(_) | Command::Key(_))
 }
 
 fn purpose(command: &Command, matches: &clap::ArgMatches) -> Purpose {

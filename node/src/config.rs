@@ -78,6 +78,7 @@ pub(crate) struct WholeConfig {
     builders: BTreeMap<Name, PastedNode>,
     build_for: Vec<PastedNode>,
     pub(crate) build_unconfined: bool,
+    pub(crate) full_graph: bool,
     seed: Seed,
     alert: Vec<String>,
 }

@@ -29,6 +29,8 @@ pub mod project;
 #[doc(hidden)]
 pub mod release;
 #[doc(hidden)]
+pub mod results;
+#[doc(hidden)]
 pub mod votes;
 
 // The parts that all subjects use.
@@ -166,6 +168,8 @@ pub struct Machine {
     cache: Arc<OnceLock<Cache>>,
     /// The temporary node. All clones share it, because a second node would have the same peer id.
     local_node: Arc<Mutex<Option<votes::peers::LocalAccess>>>,
+    /// The temporary nodes that a [`votes::peers::NodeKeeper`] keeps running.
+    kept_nodes: Arc<Mutex<Option<Vec<LocalNode>>>>,
 }
 
 /// A machine, with the terms on which it evaluates, judges and builds.
@@ -196,6 +200,7 @@ impl Machine {
             config_file,
             cache: Arc::default(),
             local_node: Arc::default(),
+            kept_nodes: Arc::default(),
         }
     }
 

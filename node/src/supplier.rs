@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use attest::briefing::Tail;
 use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
 use local::cache::Cache;
 use mirror::{Mirrors, Wanted};
@@ -108,10 +109,17 @@ pub(crate) struct Mirrored {
     pub(crate) wanted: Wanted,
 }
 
+impl Mirrored {
+    /// Adds new statements to the store. With `is_brief`, skips long feeds, and returns their ends.
+    pub(crate) async fn update(&self, is_brief: bool) -> Result<Vec<Tail>, UpdateError> {
+        let Self { mirrors, store, cache, wanted } = self.clone();
+        Ok(on_thread(move || mirrors.update_or_skip(&store, &cache, wanted, is_brief)).await?)
+    }
+}
+
 impl Supplier for Mirrored {
     fn statements(&self) -> BoxFuture<'_, Result<bool, UpdateError>> {
-        let Self { mirrors, store, cache, wanted } = self.clone();
-        Box::pin(on_thread(move || Ok(mirrors.update(&store, &cache, wanted).map(|()| true)?)))
+        Box::pin(async { self.update(false).await.map(|_| true) })
     }
 
     fn archive<'s>(&'s self, archive: Output, progress: Progress<'s>) -> BoxFuture<'s, Downloaded> {

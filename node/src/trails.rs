@@ -16,7 +16,10 @@ use protocol::{
 use run::profile::{Installed, refuted};
 use serde::{Deserialize, Serialize};
 use store::Store;
-use trust::resolve::{NodeState, OutputSource, Resolution};
+use trust::{
+    resolve::{NodeState, OutputSource, Resolution},
+    results::{Details, verdict::Support},
+};
 
 const FORMAT: Format = Format { name: "trail", version: 1 };
 
@@ -35,6 +38,16 @@ pub(crate) struct Trail {
     pub(crate) is_local: bool,
     /// `true` if the votes were in a release file, so that the store may lack them.
     pub(crate) is_detached: bool,
+    /// The members' entries, if the installation has relied on those instead of the votes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) basis: Option<Basis>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Basis {
+    pub(crate) set: NarHash,
+    pub(crate) name: String,
+    pub(crate) supports: Vec<Support>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +100,13 @@ impl Step {
 
 impl Trail {
     pub(crate) fn new(steps: Vec<Step>) -> Self {
-        Self { version: FORMAT.version, steps, is_local: false, is_detached: false }
+        Self { version: FORMAT.version, steps, is_local: false, is_detached: false, basis: None }
+    }
+
+    pub(crate) fn from_entries(details: &Details, basis: Basis) -> Self {
+        let steps =
+            details.steps.iter().map(|step| Step::new(&step.name, step.action, &step.outputs));
+        Self { basis: Some(basis), ..Self::new(steps.collect()) }
     }
 
     /// Leaves out the steps without known outputs, such as those that a cluster has executed.

@@ -54,12 +54,12 @@ fn parse(kind: &'static str, text: &str) -> Result<[u8; 32], IdError> {
 }
 
 /// Lower-case, unpadded base32 (RFC 4648). Decoding rejects non-zero trailing bits.
-pub(crate) static BASE32: std::sync::LazyLock<data_encoding::Encoding> =
-    std::sync::LazyLock::new(|| {
-        let mut spec = data_encoding::Specification::new();
-        spec.symbols.push_str("abcdefghijklmnopqrstuvwxyz234567");
-        spec.encoding().expect("the alphabet has 32 distinct symbols")
-    });
+#[doc(hidden)]
+pub static BASE32: std::sync::LazyLock<data_encoding::Encoding> = std::sync::LazyLock::new(|| {
+    let mut spec = data_encoding::Specification::new();
+    spec.symbols.push_str("abcdefghijklmnopqrstuvwxyz234567");
+    spec.encoding().expect("the alphabet has 32 distinct symbols")
+});
 
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident, $kind:literal) => {

@@ -36,6 +36,12 @@ impl Secret {
         Pass(blake3::derive_key("assize 2027-01 pass", [self.0, *sender, *receiver].as_flattened()))
     }
 
+    /// Returns the token with which a reader logs in to the web server of a node. It reveals no secret.
+    #[doc(hidden)]
+    pub fn login(&self) -> String {
+        BASE32.encode(&blake3::derive_key("assize 2027-01 login", &self.0))
+    }
+
     /// Returns the key that stands for an archive in the hash table.
     pub fn table_key(&self, nar: &NarHash) -> [u8; 32] {
         blake3::derive_key("assize 2027-01 table key", [self.0, *nar.as_bytes()].as_flattened())

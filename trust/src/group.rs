@@ -9,6 +9,8 @@ pub mod admission;
 #[doc(hidden)]
 pub mod approvals;
 mod branches;
+#[doc(hidden)]
+pub mod catalogue;
 mod chain;
 mod document;
 mod statements;

@@ -118,6 +118,12 @@ impl KeyStatus {
         self.retractions.iter().find(covers).map(|(by, ..)| *by)
     }
 
+    /// Returns `true` if the key has signed a retraction after the entry `seq`.
+    #[doc(hidden)]
+    pub fn has_retracted_after(&self, seq: u64) -> bool {
+        self.retractions.last().is_some_and(|(by, ..)| *by > seq)
+    }
+
     /// Returns `true` if the key signed a retraction.
     pub fn has_retracted(&self) -> bool {
         !self.retractions.is_empty()

@@ -42,6 +42,8 @@ pub mod provenance;
 pub mod rebuild;
 pub mod release;
 pub mod resolve;
+#[doc(hidden)]
+pub mod results;
 pub mod roster;
 #[doc(hidden)]
 pub mod turns;

@@ -552,6 +552,22 @@ impl Policy {
         self
     }
 
+    /// Returns `true` if voters who satisfy the policy for the last step of a package also satisfy it
+    /// for all earlier steps that they have executed.
+    pub fn is_uniform(&self) -> bool {
+        fn ignores_platforms(rule: &Rule) -> bool {
+            let Rule::AtLeast(rule) = rule else { return true };
+            rule.distinct.iter().all(|attribute| *attribute == Attribute::Operator)
+                && rule.elements.iter().all(ignores_platforms)
+        }
+
+        self.overrides.is_empty()
+            && self.exemptions.is_empty()
+            && matches!(self.terms.execution_proof, ProofRule::Any | ProofRule::Present)
+            && ignores_platforms(&self.terms.rule)
+            && self.agreed.as_ref().is_none_or(|agreed| agreed.policy.is_uniform())
+    }
+
     /// Returns the number of independent parties among some voters.
     pub fn count_operators<'n>(&self, voters: impl IntoIterator<Item = &'n Name>) -> usize {
         let known = voters.into_iter().filter_map(|name| self.voters.voter(name));

@@ -13,9 +13,10 @@ use std::sync::Arc;
 use node::{
     attest::{self, AttestError},
     control::NodeClient,
-    machine::{Call, group::duties::FREE_BYTES_MIN},
+    machine::{Call, group::duties::FREE_BYTES_MIN, results::checking::FalseEntry},
 };
 use platform::files::free_space;
+use protocol::plain::escape_line;
 use store::Store;
 
 pub use self::kinds::{Condition, Kind};
@@ -98,4 +99,16 @@ fn disk(call: &Call) -> Option<Condition> {
     } else {
         None
     }
+}
+
+pub fn false_entry(entry: &FalseEntry) -> Condition {
+    let FalseEntry { member, package, .. } = entry;
+    let fact = format!(
+        "{member} has signed a result for `{}` that does not follow from the set and their votes",
+        escape_line(package)
+    );
+    let remedy = format!(
+        "users now check every step; an admin removes the member with `assize group change --remove {member}`"
+    );
+    Condition::new(Kind::Dissent, fact, remedy).about(format!("entry {member} {package:?}"))
 }

@@ -7,7 +7,7 @@ use crate::output;
 /// Says what a node builds, keeps and pushes for its group.
 pub fn describe(duties: &Duties) -> Vec<String> {
     let terms = duties.group.terms();
-    let packages = output::count(duties.group.packages(u64::MAX).attributes.len(), "package");
+    let packages = output::count(duties.group.packages(u64::MAX).count(), "package");
     let builds = match &duties.member {
         Some(member) if duties.builds => {
             format!("{packages} as {member}, at a low priority and within the `watch` settings")

@@ -1,6 +1,6 @@
 //! Describes a group: its document, its changes, and the state of its members and mirrors.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 use node::{
     attest::news::Obstacle,
@@ -60,19 +60,18 @@ pub fn rules(document: &Document) -> Vec<String> {
 /// Returns one line for each fact in a document.
 pub fn facts(document: &Document) -> Vec<String> {
     let mut lines = settings(document);
-    lines.extend(
-        document
-            .terms()
-            .packages
-            .iter()
-            .flat_map(|set| [set_line(set), builds_line(&set.attributes)]),
-    );
+    for set in &document.terms().packages {
+        lines.push(set_line(set));
+        if set.catalogue().is_none() {
+            lines.push(builds_line(&set.attributes));
+        }
+    }
     lines
 }
 
 fn set_line(set: &PackageSet) -> String {
     let state = if set.from > node::attest::now() { "waiting until" } else { "since" };
-    let packages = count(set.attributes.len(), "package");
+    let packages = count(set.count(), "package");
     format!("packages  {packages} in the set {}, {state} {}", set.nar, output::time(set.from))
 }
 
@@ -115,6 +114,9 @@ fn settings(document: &Document) -> Vec<String> {
         fingerprint
             .map(|text| format!("private   for the holders of the link; fingerprint {text:.8}")),
     );
+    if document.has_results() {
+        lines.push("format    3, in which the members sign their results".into());
+    }
     lines.push(format!("assize    {}", terms.assize));
     lines
 }
@@ -138,9 +140,14 @@ pub fn changes(old: &Document, new: &Document) -> Vec<String> {
             .iter()
             .rfind(|earlier| earlier.nar == set.nar)
             .unwrap_or(old.packages(u64::MAX));
+        if before.catalogue().is_some() || set.catalogue().is_some() {
+            continue;
+        }
+
         for (sign, this, other) in [('-', before, set), ('+', set, before)] {
+            let known = BTreeSet::from_iter(&other.attributes);
             let names = Vec::from_iter(
-                this.attributes.iter().filter(|attribute| !other.attributes.contains(attribute)),
+                this.attributes.iter().filter(|attribute| !known.contains(attribute)),
             );
             lines.extend((!names.is_empty()).then(|| format!("{sign} {}", builds_line(names))));
         }
@@ -364,10 +371,18 @@ pub fn to_json(standing: &Standing) -> Value {
         .map(|Member { name, state, as_of }| json!({ "name": name, "state": state.name(), "asOf": as_of }));
     let mirrors =
         mirrors(standing).into_iter().map(|(url, fault)| json!({ "url": url, "fault": fault }));
+    let mut terms = standing.document.terms().clone();
+    // A catalogue that could not be read leaves the list empty.
+    terms
+        .packages
+        .iter_mut()
+        .filter(|set| set.catalogue().is_some())
+        .for_each(|set| set.attributes.clear());
+
     json!({
         "id": standing.document.id(),
         "link": listed_link(&standing.document).to_string(),
-        "document": standing.document.terms(),
+        "document": terms,
         "agreed": standing.trust.agreed().unwrap_or(&standing.document).acknowledgement(),
         "members": Value::from_iter(members),
         "mirrors": Value::from_iter(mirrors),

@@ -200,6 +200,7 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
             let voter = name.map_or(key.to_string(), ToString::to_string);
             warning(format!("{voter} has signed a false index, so their whole feed is used"))
         }
+        Notice::FalseEntry(entry) => risk(crate::conditions::false_entry(entry).text),
         Notice::SetUpdate(update) => {
             return crate::updates::describe(update).into_iter().map(note).collect();
         }

@@ -88,6 +88,10 @@ pub fn fault(Fault { command, kind, dissenters, .. }: &Fault) -> String {
             "the installed `{command}` is disputed: other bytes are accepted now, from {}",
             builders(dissenters)
         ),
+        // A member's report does not say who is on which side.
+        FaultKind::Disputed if dissenters.is_empty() => {
+            format!("`{command}` is disputed: a member reports different outputs")
+        }
         FaultKind::Disputed => {
             format!("`{command}` is disputed: {} got other outputs", builders(dissenters))
         }

@@ -78,7 +78,7 @@ pub(crate) enum GroupCommand {
     /// disk gets full, removes the results of this run's steps.
     #[command(after_help = examples!("assize group build", "assize group build --as alice --for 5h"))]
     Build {
-        /// Packages to build [default: those that the document lists]
+        /// Packages to build [default: those that the group builds]
         #[arg(value_name = "ATTR")]
         attributes: Vec<String>,
         /// Member whose key file will sign the builds [default: this machine]
@@ -105,7 +105,8 @@ impl GroupCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         match self {
             Self::Show { link: true, .. } if !context.json => {
-                let group = context.call().latest_group()?.ok_or(MemberError::NoGroup)?;
+                let group =
+                    context.call().for_results().latest_group()?.ok_or(MemberError::NoGroup)?;
                 output::say(&join::link(context, &group)?.to_string())?;
             }
             Self::Show { .. } => show(context)?,
@@ -180,7 +181,7 @@ fn show(context: &Context) -> Result<(), CliError> {
         });
         return Err(lines.fold(error.into(), CliError::detail));
     }
-    let standing = call.standing(&store)?.ok_or(MemberError::NoGroup)?;
+    let mut standing = call.standing(&store)?.ok_or(MemberError::NoGroup)?;
     let waiting = updates::waiting(&call, &standing.document)?;
     let prebuilt = prebuilt::in_set(&call, standing.document.packages(node::attest::now()))?;
     if context.json {
@@ -191,6 +192,7 @@ fn show(context: &Context) -> Result<(), CliError> {
     }
     let link = join::link(context, &standing.document)?;
     let builders = report::standings::read(&call)?;
+    standing.document = call.with_lists(&standing.document);
     let mut lines =
         report::group::describe_with(&standing, &call.compiled_policy()?, &link, &builders);
     lines.extend(report::prebuilt::in_set(&prebuilt).into_iter().map(Line::new));
@@ -204,8 +206,12 @@ fn review_draft(
     document: &Document,
     yes: bool,
 ) -> Result<(), CliError> {
-    let mut lines =
-        previous.map_or_else(|| group::facts(document), |old| group::changes(old, document));
+    let call = context.call();
+    let listed = call.with_lists(document);
+    let mut lines = match previous {
+        Some(old) => group::changes(&call.with_lists(old), &listed),
+        None => group::facts(&listed),
+    };
     for update in updates::review(&context.call(), previous, document)? {
         lines.extend(describe(&update));
         lines.extend(update.sources.is_none().then(|| {

@@ -86,7 +86,7 @@ fn join(context: &Context, text: &str, yes: bool) -> Result<Document, CliError> 
 /// Agrees to the latest version of the store's group, and returns it.
 fn agree(context: &Context, yes: bool) -> Result<Document, CliError> {
     // The warnings of this round would ask the user to run this very command.
-    let Some(latest) = context.call().unattended().latest_group()? else {
+    let Some(latest) = context.call().unattended().for_results().latest_group()? else {
         return Err(CliError::new(Code::Usage, "this store has joined no group")
             .hint("ask a member for the link, and run `assize join LINK`"));
     };
@@ -144,9 +144,10 @@ pub(super) fn print_json(context: &Context) -> Result<(), CliError> {
 }
 
 pub(super) fn to_json(context: &Context) -> Result<serde_json::Value, CliError> {
-    let standing =
-        context.call().standing(&context.machine.store()?)?.ok_or(MemberError::NoGroup)?;
+    let call = context.call();
+    let mut standing = call.standing(&context.machine.store()?)?.ok_or(MemberError::NoGroup)?;
     let link = link(context, &standing.document)?;
+    standing.document = call.with_lists(&standing.document);
     Ok(report::group::to_json_with(&standing, &link))
 }
 
@@ -170,7 +171,8 @@ pub(super) fn apply(context: &Context, plan: JoinPlan, yes: bool) -> Result<(), 
 }
 
 pub(super) fn consent(context: &Context, plan: &JoinPlan, yes: bool) -> Result<(), CliError> {
-    let mut lines = group::facts(plan.document());
+    // A catalogue is not downloaded before the user has agreed.
+    let mut lines = group::facts(&context.call().within_store().with_lists(plan.document()));
     if !plan.chosen().has_same_rule(plan.document()) {
         lines.extend(group::agreed_rule(plan.chosen()));
     }

@@ -95,7 +95,7 @@ pub(crate) struct Run {
     #[arg(long)]
     no_dashboard: bool,
 
-    /// Serve feeds and shared archives to browsers on this address, such as 127.0.0.1:4723
+    /// Serve as a mirror for users and browsers on this address, such as 127.0.0.1:4723
     #[arg(long, value_name = "ADDRESS")]
     http: Option<SocketAddr>,
 
@@ -171,7 +171,7 @@ impl Run {
             };
             if let Some(address) = self.http {
                 let server = Server::bind(address, self.site.as_deref(), store.clone()).await?;
-                tokio::spawn(server.serve());
+                tokio::spawn(server.with_cache(context.machine.cache()).serve());
             }
             let control =
                 Control::bind(store.home(), self.metrics).await?.with_requester(driver.requester());

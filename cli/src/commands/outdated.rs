@@ -45,7 +45,7 @@ impl Outdated {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = context.call();
         // Each check reports a failure of this, if the check depends on the group.
-        let _ = call.latest_group();
+        let _ = call.for_results().latest_group();
         let installed = context.machine.profile()?.programs()?;
         let pins = self.selected_pins();
         let is_pinned =

@@ -1,6 +1,6 @@
 //! `assize search` and `assize release`: find releases, and write them to files.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{collections::BTreeSet, path::PathBuf, process::ExitCode};
 
 use node::{
     machine::{Match, MemberError, inspect::catalogue, package_name::PackageName},
@@ -11,9 +11,12 @@ use report::{
     exit::{CliError, Code},
     file, output, releases,
 };
-use trust::{group::Document, roster::SELF};
+use trust::roster::SELF;
 
 use crate::context::Context;
+
+/// The attributes that a group builds, without quotes.
+type Attributes = BTreeSet<String>;
 
 /// Find packages by name or description
 ///
@@ -39,7 +42,13 @@ impl Search {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = context.call();
         let mut found = call.search(&self.words)?;
-        let group = context.machine.group()?;
+        let set = context
+            .machine
+            .group()?
+            .map(|group| call.with_list(group.packages(node::attest::now())))
+            .transpose()?;
+        let group = set
+            .map(|set| set.attributes.iter().map(|name| name.trim_matches('"').into()).collect());
         if self.group {
             let group = group.as_ref().ok_or(MemberError::NoGroup)?;
             let matches = found.len();
@@ -65,19 +74,20 @@ impl Search {
 }
 
 /// Returns whether the group builds a package, or `None` for a release, which no group builds.
-fn is_built_by(group: &Document, package: &Match) -> Option<bool> {
+fn is_built_by(built: &Attributes, package: &Match) -> Option<bool> {
     if let Ok(PackageName::Release(_)) = PackageName::parse(&package.name, None) {
         return None;
     }
-    let is_package =
-        |name: &String| name.trim_matches('"') == package.name || package.aliases.contains(name);
-    Some(group.packages(node::attest::now()).attributes.iter().any(is_package))
+    let objects = package.name.match_indices('.').map(|(end, _)| &package.name[..end]);
+    let mut names =
+        package.aliases.iter().chain([&package.name]).map(String::as_str).chain(objects);
+    Some(names.any(|name| built.contains(name)))
 }
 
 fn print_matches(
     context: &Context,
     found: &[Match],
-    group: Option<Document>,
+    group: Option<Attributes>,
 ) -> std::io::Result<()> {
     let is_built = |package: &Match| is_built_by(group.as_ref()?, package);
     if context.json {

@@ -132,6 +132,7 @@ impl Run {
         grants: &mut Grants,
     ) -> Result<(String, Compiled), CliError> {
         let store;
+        let _node = context.machine.keep_node();
         let call = self.building.for_programs(&context.call());
         let package = if self.attribute.starts_with("act:") {
             store = context.machine.store()?;
@@ -155,12 +156,21 @@ impl Run {
             }
         } else {
             let project = call.project_for_program(&self.project.get(), &self.attribute)?;
-            let (root, evaluation) = call.evaluate(&project, Some(&self.attribute), Mode::Build)?;
-            check_arguments(&single_root(&evaluation, &self.attribute)?.access, grants)?;
-            store = context.machine.store()?;
             let options = self.building.options();
-            let _node = call.announce_builds(&store, [(root.as_path(), &evaluation)], &options)?;
-            call.build_package(&store, &root, &evaluation, &options)?
+            if let Some(downloaded) =
+                call.download_by_entries(&project, &self.attribute, &options)?
+            {
+                check_arguments(&downloaded.root.access, grants)?;
+                store = downloaded.store;
+                downloaded.package
+            } else {
+                let (root, evaluation) =
+                    call.evaluate(&project, Some(&self.attribute), Mode::Build)?;
+                check_arguments(&single_root(&evaluation, &self.attribute)?.access, grants)?;
+                store = context.machine.store()?;
+                call.announce_builds(&store, [(root.as_path(), &evaluation)], &options)?;
+                call.build_package(&store, &root, &evaluation, &options)?
+            }
         };
         let program = call.compile(&package, &store, self.program.as_deref(), limits)?;
         if let Some(wrapper) = &program.wrapper {

@@ -78,7 +78,7 @@ impl Use {
                 .hint("name the tools to pin, as in `assize use jq`"));
             }
             // The news may have a dissent. Tools that were accepted do not depend on it.
-            _ => _ = context.call().latest_group(),
+            _ => _ = context.call().for_results().latest_group(),
         }
         let (Applied { tools, moved, written, .. }, bin) =
             get(context, old, &changes, &self.installing)?;

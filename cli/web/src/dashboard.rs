@@ -407,6 +407,18 @@ async fn list_packages(
 }
 
 async fn show_package(State(state): SharedState, query: QueryResult<packages::Chosen>) -> Response {
+    // The lists need only the members' entries. This page shows each step, with all its votes.
+    let call = state.call.unattended();
+    let get_graph = move || {
+        let Some(group) = call.machine.group()?.filter(|group| group.has_results()) else {
+            return Ok(());
+        };
+        call.ask_mirrors(&call.machine.store()?)?;
+        group.terms().packages.iter().try_for_each(|set| call.download_set_of_group(set))
+    };
+    // The page itself says what is missing.
+    let _ = task::spawn_blocking(get_graph).await;
+
     state
         .page(Need::Packages, move |state, _, view| {
             let (title, body) = packages::show(view, &state.local_call(), &parse_query(query)?)?;

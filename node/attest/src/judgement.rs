@@ -3,6 +3,7 @@
 
 mod executions;
 mod group;
+mod results;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

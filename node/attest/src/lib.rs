@@ -10,6 +10,8 @@ pub mod agreement;
 #[doc(hidden)]
 pub mod audience;
 #[doc(hidden)]
+pub mod briefing;
+#[doc(hidden)]
 pub mod envelope;
 pub mod group;
 pub mod intoto;
@@ -17,6 +19,8 @@ pub mod judgement;
 pub mod key;
 #[doc(hidden)]
 pub mod news;
+#[doc(hidden)]
+pub mod outline;
 #[doc(hidden)]
 pub mod predicates;
 #[doc(hidden)]

@@ -11,7 +11,12 @@ pub const SECRET_BYTES_MAX: usize = 4096;
 pub const VARIABLE: &str = "ASSIZE_LOGINS";
 
 #[derive(Clone, Default)]
-pub struct Logins(BTreeMap<Url, Login>);
+pub struct Logins {
+    own: BTreeMap<Url, Login>,
+    /// The value of `Authorization` for each mirror of a private group. The admins have chosen these
+    /// addresses, so they do not count as hosts that the user has allowed.
+    of_group: BTreeMap<Url, String>,
+}
 
 #[derive(Clone)]
 struct Login {
@@ -54,17 +59,25 @@ impl Logins {
             }
             None => return None,
         };
-        self.0.insert(address.parse().ok()?, Login { header, source });
+        self.own.insert(address.parse().ok()?, Login { header, source });
         Some(())
     }
 
+    /// Adds the token of a private group for one of its mirrors. The user's own logins come first.
+    #[doc(hidden)]
+    pub fn add_for_group(&mut self, address: &str, token: &str) {
+        self.of_group.extend(address.parse().map(|url| (url, format!("Bearer {token}"))));
+    }
+
     pub(crate) fn addresses(&self) -> impl Iterator<Item = &Url> {
-        self.0.keys()
+        self.own.keys()
     }
 
     /// Returns the value of `Authorization`.
     pub(crate) fn header(&self, url: &Url) -> Option<&String> {
-        self.find(url.as_str()).map(|login| &login.header)
+        let mut of_group =
+            self.of_group.iter().filter(|(address, _)| url.as_str().starts_with(address.as_str()));
+        self.find(url.as_str()).map(|login| &login.header).or_else(|| Some(of_group.next()?.1))
     }
 
     /// Returns the source of the secret that applies to an address.
@@ -74,7 +87,7 @@ impl Logins {
 
     /// The longest address applies.
     fn find(&self, url: &str) -> Option<&Login> {
-        self.0
+        self.own
             .iter()
             .rfind(|(address, _)| url.starts_with(address.as_str()))
             .map(|(_, login)| login)

@@ -5,6 +5,7 @@ pub mod envelopes;
 mod excerpts;
 mod feeds;
 mod requests;
+mod segments;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -11,7 +11,7 @@ use protocol::{
     evidence::Evidence,
     feed::SignedHead,
     key::{AttesterKey, Signer},
-    statement::{Body, SignError, Statement},
+    statement::{Body, SignError, Signed, Statement},
 };
 use store::Store;
 use trust::{group::Document, key_status::KeyStatuses, ledger::ActionClaim};
@@ -104,4 +104,16 @@ fn append(file: &mut FeedFile, bodies: Vec<Body>, signer: &dyn Signer) -> Result
     let head = SignedHead::sign(signer, &file.head(), time)?;
     file.proofs.push(Evidence::Head(head));
     Ok(())
+}
+
+/// Returns the entries at a key's home that come after those in the store. They must stay in memory.
+#[doc(hidden)]
+pub fn unstored_entries(
+    to: &Destination,
+    store: &Store,
+    key: AttesterKey,
+) -> Result<Vec<Signed>, PushError> {
+    let known = FeedFile::from_store(store, key)?;
+    let file = parse_copy(&known, &to.read(&feed_path(&key))?.ok_or(PushError::NotHome(key))?)?;
+    Ok(file.statements.into_iter().skip(known.statements.len()).collect())
 }

@@ -84,7 +84,7 @@ impl Excerpt {
         Unverified::from(tail.last()?.clone()).verify().ok()?;
         let recent = later
             .iter()
-            .filter(|entry| index::action(entry).is_none())
+            .filter(|entry| index::is_repeated(entry))
             .map(|entry| Evidence::Statement(entry.clone()).into());
         let own = |item| match item {
             Ok(Evidence::Statement(signed)) if signed.statement().attester == *key => Some(signed),

@@ -22,7 +22,12 @@ pub mod index;
 #[doc(hidden)]
 pub mod invitation;
 mod link;
+#[doc(hidden)]
+pub mod pages;
 pub mod push;
+mod segments;
+#[doc(hidden)]
+pub mod serve;
 
 use std::{
     io::{self, Read},
@@ -59,6 +64,14 @@ fn home_path(key: &AttesterKey) -> String {
 
 fn feed_path(key: &AttesterKey) -> String {
     format!("feeds/{}", bare(key))
+}
+
+fn segment_path(key: &AttesterKey, number: u64) -> String {
+    format!("{}.{number}", feed_path(key))
+}
+
+fn tail_path(key: &AttesterKey) -> String {
+    format!("tails/{}", bare(key))
 }
 
 fn index_path(key: &AttesterKey) -> String {

@@ -3,22 +3,27 @@
 
 use std::collections::BTreeMap;
 
+use attest::briefing::TAIL_ENTRIES_MAX;
+use local::cache::Cache;
 use protocol::{
     evidence::{self, Evidence},
     id::NarHash,
     key::AttesterKey,
 };
 use store::Store;
-use trust::group::{Chain, Document};
+use trust::{
+    group::{Chain, Document},
+    results,
+};
 
 use crate::{
     Destination, HEADS, PART_BYTES, PushError, archive_path, document_path,
-    feed_file::{FeedFile, encode, essential},
-    feed_path, in_parallel, index, index_path,
+    feed_file::{FeedFile, Tip, encode, essential, tip},
+    feed_path, in_parallel, index, index_path, segment_path, segments,
 };
 
 /// An archive is compressed once, and downloaded often.
-const ZSTD_LEVEL: i32 = 9;
+pub(crate) const ZSTD_LEVEL: i32 = 9;
 
 /// Maximum number of archives that are in memory at once.
 const THREADS_MAX: usize = 4;
@@ -100,18 +105,74 @@ pub fn check_own(to: &Destination, store: &Store, key: AttesterKey) -> Result<()
     known.covers(&parse_copy(&known, &file)?).then_some(()).ok_or(PushError::Behind(key))
 }
 
+/// Like [`check_own`], for a destination that gets long feeds in segments.
+#[doc(hidden)]
+pub fn check_own_segments(
+    to: &Destination,
+    store: &Store,
+    key: AttesterKey,
+) -> Result<(), PushError> {
+    for end in announced(to.read(HEADS)?.as_deref()).filter(|item| item.attester() == key) {
+        let Some(Tip { len: len @ 1.., last }) = tip(&end) else { continue };
+        if store
+            .statements(&key, len - 1)
+            .next()
+            .transpose()?
+            .is_none_or(|entry| entry.id() != last)
+        {
+            return Err(PushError::Behind(key));
+        }
+    }
+
+    if !segments::are_known(to, store, &key)? {
+        return Err(PushError::Behind(key));
+    }
+    if to.exists(&segment_path(&key, 0))? { Ok(()) } else { check_own(to, store, key) }
+}
+
 /// Adds the store's copies of feeds, and announces them together with `ends`. A damaged file does
 /// not hold up the news of the other keys. Each copy has at most `bytes_max` bytes of statements.
 pub fn feeds(
     to: &Destination,
     store: &Store,
     keys: impl IntoIterator<Item = AttesterKey>,
-    mut ends: Vec<Evidence>,
+    ends: Vec<Evidence>,
     bytes_max: usize,
+) -> Result<(), PushError> {
+    each_feed(to, keys, ends, |key| feed(to, store, key, bytes_max))
+}
+
+/// Like [`feeds`], but writes long feeds in segments, which clients of earlier releases cannot read.
+#[doc(hidden)]
+pub fn feeds_in_segments(
+    to: &Destination,
+    store: &Store,
+    cache: &Cache,
+    keys: impl IntoIterator<Item = AttesterKey>,
+    ends: Vec<Evidence>,
+) -> Result<(), PushError> {
+    let known = Vec::from_iter(announced(to.read(HEADS)?.as_deref()));
+    each_feed(to, keys, ends, |key| {
+        // A home is one file, because its builder replaces it on a condition.
+        if store.head(&key)?.len() <= segments::SHORT_FEED_MAX
+            || to.exists(&crate::home_path(&key))?
+        {
+            return feed(to, store, key, usize::MAX);
+        }
+        let end = known.iter().filter(|item| item.attester() == key).filter_map(tip).max();
+        segments::push(to, store, cache, &key, end.map_or(0, |end| end.len))
+    })
+}
+
+fn each_feed(
+    to: &Destination,
+    keys: impl IntoIterator<Item = AttesterKey>,
+    mut ends: Vec<Evidence>,
+    write: impl Fn(AttesterKey) -> Result<Vec<Evidence>, PushError>,
 ) -> Result<(), PushError> {
     let mut first_error = None;
     for key in keys {
-        match feed(to, store, key, bytes_max) {
+        match write(key) {
             Ok(items) => ends.extend(items),
             Err(error) => first_error = first_error.or(Some(error)),
         }
@@ -140,10 +201,16 @@ fn feed(
     finish(to, &file)
 }
 
-/// Writes the index of a feed that has been written, and returns the items for `heads`.
+/// Writes the index and the tail of a feed that has been written, and returns the items for `heads`.
 pub(crate) fn finish(to: &Destination, file: &FeedFile) -> Result<Vec<Evidence>, PushError> {
     if let Some(index) = index::latest(&file.statements) {
         to.change(&index_path(&file.key), |_| Ok((index.clone(), ())))?;
+    }
+    let recent = file.statements.iter().rev().take(TAIL_ENTRIES_MAX as usize);
+    let mut reports =
+        recent.filter(|entry| results::signed_report(&entry.statement().body).is_some());
+    if let Some(report) = reports.next() {
+        segments::write_tail(to, &file.statements[report.statement().seq as usize..])?;
     }
     Ok(file.ends())
 }

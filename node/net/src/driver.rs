@@ -13,6 +13,7 @@
 //! * `own_feed.rs`: compares this machine's feed with its peers' copies.
 //! * `requests.rs`, `greetings.rs`: the messages to and from peers.
 //! * `group.rs`: the versions of the store's group, and its readers.
+//! * `tails.rs`: the ends of long feeds, for a user who needs no old votes.
 //! * `transfers.rs`, `blobs.rs`, `uploads.rs`: download and upload archives.
 //! * `dials.rs`, `connections.rs`: the known nodes, and the connected ones.
 //! * `reach.rs`: this node's addresses and relays.
@@ -44,6 +45,7 @@ pub mod restart;
 mod status;
 mod swarm_events;
 mod table;
+mod tails;
 mod task_events;
 mod transfers;
 mod unknown;
@@ -52,7 +54,7 @@ mod uploads;
 use std::{
     collections::{BTreeMap, HashMap},
     io,
-    sync::Arc,
+    sync::{Arc, atomic::AtomicBool},
     time::{Duration, Instant},
 };
 
@@ -220,6 +222,10 @@ pub struct Driver {
     peers: Watched<PeersFile>,
     group: Group,
     group_files: [Watched<()>; 4],
+    /// The briefings, which may name successors.
+    briefings: Watched<()>,
+    /// Set while the node skips long feeds.
+    is_brief: Arc<AtomicBool>,
     /// Number of times that a peer has announced a later version of the group.
     announcements: u64,
     vitals: Vitals,
@@ -249,21 +255,67 @@ impl Slots {
 
 /// A request from a peer, or the result of a task.
 enum Event {
-    RequestReceived { peer: PeerId, request: Request, reply: oneshot::Sender<Response> },
-    MessageReceived { peer: PeerId, request: Message, reply: oneshot::Sender<Option<Message>> },
+    RequestReceived {
+        peer: PeerId,
+        request: Request,
+        reply: oneshot::Sender<Response>,
+    },
+    MessageReceived {
+        peer: PeerId,
+        request: Message,
+        reply: oneshot::Sender<Option<Message>>,
+    },
     Greeted(Greeted),
-    HoldingsReceived { peer: PeerId, signals: Vec<Signal> },
-    FindPartial { nar: NarHash, reply: oneshot::Sender<Option<SharedFile>> },
-    Query { query: Query, reply: oneshot::Sender<Value> },
-    ResponseReceived { request_id: u64, response: Option<Response> },
-    Ingested { task: u64, result: Result<Ingested, String> },
-    FeedsMoved { result: Result<(), LostFeed> },
-    PartialOpened { nar: NarHash, size: u64, result: Result<Option<PartialFile>, String> },
-    PieceFinished { task: u64, nar: NarHash, result: PieceResult },
-    ArchiveAdded { nar: NarHash, result: Result<(), AddArchiveError> },
-    PieceSent { bytes: u64 },
-    Execute { peer: PeerId, reply: oneshot::Sender<oneshot::Receiver<Stream>> },
-    Reported { peer: PeerId, own: AttesterKey, report: Report },
+    HoldingsReceived {
+        peer: PeerId,
+        signals: Vec<Signal>,
+    },
+    FindPartial {
+        nar: NarHash,
+        reply: oneshot::Sender<Option<SharedFile>>,
+    },
+    Query {
+        query: Query,
+        reply: oneshot::Sender<Value>,
+    },
+    ResponseReceived {
+        request_id: u64,
+        response: Option<Response>,
+    },
+    Ingested {
+        task: u64,
+        result: Result<Ingested, String>,
+    },
+    FeedsMoved {
+        result: Result<(), LostFeed>,
+    },
+    PartialOpened {
+        nar: NarHash,
+        size: u64,
+        result: Result<Option<PartialFile>, String>,
+    },
+    PieceFinished {
+        task: u64,
+        nar: NarHash,
+        result: PieceResult,
+    },
+    ArchiveAdded {
+        nar: NarHash,
+        result: Result<(), AddArchiveError>,
+    },
+    PieceSent {
+        bytes: u64,
+    },
+    Open {
+        peer: PeerId,
+        protocol: libp2p::StreamProtocol,
+        reply: oneshot::Sender<oneshot::Receiver<Stream>>,
+    },
+    Reported {
+        peer: PeerId,
+        own: AttesterKey,
+        report: Report,
+    },
     Warning(String),
 }
 
@@ -345,6 +397,8 @@ impl Driver {
             peers: Watched::new(peers, peers_path),
             group,
             group_files,
+            briefings: Watched::new((), attest::briefing::directory(&home)),
+            is_brief: Arc::default(),
             announcements: 0,
             vitals: Vitals::default(),
             witnesses: BTreeMap::new(),

@@ -38,6 +38,11 @@ impl Handle {
         self.ask(Query::Versions { number, secret: secret.map(|secret| secret.0) }).await
     }
 
+    /// Returns the unverified ends of the feeds that the node skips.
+    pub async fn tails(&self) -> Vec<attest::briefing::Tail> {
+        self.ask(Query::Tails).await
+    }
+
     pub async fn company(&self) -> Company {
         self.ask(Query::Company).await
     }

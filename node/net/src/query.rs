@@ -12,6 +12,8 @@ pub(crate) enum Query {
         number: u64,
         secret: Option<[u8; 32]>,
     },
+    /// Asks the peers for the ends of the feeds that the node skips.
+    Tails,
     Company,
     Shortage(NarHash),
 }

@@ -27,6 +27,7 @@ pub mod pushing;
 pub mod rival_versions;
 mod rotation;
 mod survey;
+mod tables;
 pub mod updates;
 mod upkeep;
 mod versions;

@@ -2,6 +2,7 @@
 
 mod candidates;
 pub mod consent;
+mod entries;
 mod installing;
 pub mod outdated_pins;
 pub mod pin_changes;

@@ -157,6 +157,7 @@ pub enum Notice<'n> {
         key: &'n AttesterKey,
         name: Option<&'n Name>,
     },
+    FalseEntry(&'n super::results::checking::FalseEntry),
     /// The group has a new package set, which may still be waiting.
     SetUpdate(&'n SetUpdate),
     /// A package comes from an earlier set.

@@ -150,8 +150,8 @@ pub struct InSet {
 /// Like [`find`], for all packages that the members build. Downloads nothing.
 pub fn in_set(call: &Call, set: &PackageSet) -> Result<InSet> {
     let reader = call.unattended().within_store();
-    let Ok(directory) = reader.set_directory(set) else {
-        return Ok(InSet { files: Vec::new(), unexamined: set.attributes.len() });
+    let (Ok(directory), Ok(set)) = (reader.set_directory(set), reader.with_list(set)) else {
+        return Ok(InSet { files: Vec::new(), unexamined: set.count() });
     };
     let (project, cache, begun) = (Project::at(directory), call.machine.cache(), Instant::now());
     let (mut origins, mut unexamined) = (Origins::default(), 0);

@@ -33,6 +33,8 @@ pub(crate) struct Request {
     /// `true` if nothing may be requested from servers or peers.
     pub(crate) offline: bool,
     pub(crate) feeds: Feeds,
+    /// `true` if the call needs no old votes, provided that the members sign their results.
+    pub(crate) is_for_results: bool,
     /// The options for the outputs that evaluations read.
     pub(crate) reading: BuildOptions,
     /// The absolute path of a directory that serves as a further mirror.

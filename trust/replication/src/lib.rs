@@ -9,6 +9,7 @@
 //! * `peers.rs`: the state and the rate limits of each connected peer.
 //! * `downloads.rs`: archive downloads, piece by piece, from several peers at once.
 //! * `crowd.rs`: the pieces that peers have of unfinished downloads.
+//! * `gaps.rs`: the feeds that a node skips, because it needs only their ends.
 //! * `repair.rs`: early requests for heads, after news was lost.
 //! * `peering.rs`: the choice of peers.
 //! * `rebuild_requests.rs`: rebuild requests.
@@ -32,6 +33,8 @@ mod check;
 mod crowd;
 mod downloads;
 mod effect;
+#[doc(hidden)]
+pub mod gaps;
 mod input;
 pub mod limits;
 mod lookups;
@@ -92,6 +95,8 @@ pub struct Replicator {
     /// Followed feeds for which a connected peer has announced entries that this node does not have.
     /// `pull` removes the feeds for which this is no longer true.
     incomplete_feeds: BTreeSet<AttesterKey>,
+    /// Maximum number of missing entries for which a feed is requested, if there is a limit.
+    gap_max: Option<u64>,
     /// Number of bytes that each followed attester has added today.
     daily_bytes: BTreeMap<AttesterKey, DailyBytes>,
     unknown: UnknownFeeds,
@@ -196,6 +201,7 @@ impl Replicator {
             equivocators,
             anchors: BTreeMap::new(),
             incomplete_feeds: BTreeSet::new(),
+            gap_max: None,
             daily_bytes: BTreeMap::new(),
             unknown: UnknownFeeds::default(),
             unfollowed_statements: 0,
@@ -698,14 +704,14 @@ impl Replicator {
 
     /// Records the head that a peer announces for a feed.
     fn record_announcement(&mut self, node: NodeId, attester: AttesterKey, head: AnnouncedHead) {
-        let is_longer = head.len > self.feed_len(&attester);
+        let is_longer = self.is_within_reach(&attester, head.len);
         let Some(link) = self.links.get_mut(&node) else { return };
         if self.follow.contains(&attester) {
             link.announced.insert(attester, head);
             if is_longer {
                 self.incomplete_feeds.insert(attester);
             }
-        } else if is_longer {
+        } else if is_longer && self.gap_max.is_none() {
             link.record_unknown(attester, head.len);
         }
     }
@@ -792,8 +798,11 @@ impl Replicator {
                     continue;
                 }
                 let len = self.feed_len(attester);
-                let has =
-                    |link: &Link| link.announced.get(attester).is_some_and(|head| head.len > len);
+                let has = |link: &Link| {
+                    link.announced
+                        .get(attester)
+                        .is_some_and(|head| self.is_within_reach(attester, head.len))
+                };
                 let candidates = self.links.iter().filter(|(_, link)| has(link));
                 let best =
                     candidates.min_by_key(|(node, link)| (link.strikes(now), link.pending, **node));

@@ -11,13 +11,13 @@ use protocol::{
 };
 use serde_json::Value;
 
-use super::{GroupError, PackageSet, Terms};
+use super::{GroupError, PackageSet, Terms, catalogue};
 use crate::{
     limits::{GROUP_BYTES_MAX, GROUP_LIFE_MAX},
     roster::Roster,
 };
 
-const FORMAT: Format = Format { name: "group", version: 2 };
+const FORMAT: Format = Format { name: "group", version: 3 };
 
 /// The field that format 2 adds. It is no part of [`Terms`], because programs construct that type.
 const SECRET: &str = "secret";
@@ -62,12 +62,29 @@ impl Document {
             terms: Terms,
             secret: Option<String>,
         }
+        let secret = secret.as_ref().map(Secret::to_text);
+        if terms.packages.iter().any(|set| set.catalogue().is_some()) {
+            return Self::parse(&catalogue::encode(terms, secret)?);
+        }
         if secret.is_none() && !terms.mirrors.is_empty() {
             return Self::new(&Terms { format: 1, ..terms.clone() });
         }
         let terms = Terms { format: 2, ..terms.clone() };
-        let secret = secret.as_ref().map(Secret::to_text);
         Self::parse(&serde_json::to_vec_pretty(&Body { terms, secret })?)
+    }
+
+    /// Returns `true` if the members sign their results (SPEC §26).
+    #[doc(hidden)]
+    pub fn has_results(&self) -> bool {
+        self.terms.format >= 3
+    }
+
+    /// Returns a copy for display, whose sets have the lists from their catalogues.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_lists(mut self, sets: Vec<PackageSet>) -> Self {
+        self.terms.packages = sets;
+        self
     }
 
     /// Parses a file. Editors and mail programs may have changed its line ends.
@@ -83,8 +100,11 @@ impl Document {
         let body = lines[..end].join("\n");
         let mut value: Value = protocol::json::from_str(&body)?;
         FORMAT.check(value["format"].as_u64().unwrap_or(0))?;
+        if value["format"] == 3 {
+            catalogue::decode(&mut value)?;
+        }
         let (secret, terms): (_, Terms) = match value["format"].as_u64() {
-            Some(2) => (take_secret(&mut value)?, serde_json::from_value(value.clone())?),
+            Some(2 | 3) => (take_secret(&mut value)?, serde_json::from_value(value.clone())?),
             _ => (None, serde_json::from_str(&body)?),
         };
         if !has_only_objects(&value) {

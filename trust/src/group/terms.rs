@@ -64,7 +64,7 @@ pub struct PackageSet {
     pub size: u64,
     /// The time from which users take this set.
     pub from: u64,
-    /// The packages that the members build.
+    /// The packages that the members build. In format 3, one text that stands for the set's catalogue.
     pub attributes: Vec<String>,
 }
 
@@ -99,7 +99,7 @@ impl Terms {
     /// Checks all rules that need no clock and no other version. Returns the members.
     pub(super) fn check(&self) -> Result<Roster, GroupError> {
         let Self { number, admins, threshold, mirrors, peers, packages, .. } = self;
-        require(matches!(self.format, 1 | 2), "format", "be 1 or 2")?;
+        require(matches!(self.format, 1..=3), "format", "be 1, 2 or 3")?;
         require((1..1 << 32).contains(number), "number", "be from 1 to 4294967295")?;
         for (field, id) in [("previous", self.previous), ("first", self.first)] {
             require(id.is_none() == (*number == 1), field, "be null in version 1, and only there")?;
@@ -109,11 +109,11 @@ impl Terms {
         let is_majority = (admins.len() / 2 + 1..=admins.len()).contains(threshold);
         require(is_majority, "threshold", "be more than half of the admins, and at most all")?;
         require(is_short_set(mirrors), "mirrors", "have at most 16 different URLs")?;
-        let has_source = !mirrors.is_empty() || self.format == 2 && !peers.is_empty();
+        let has_source = !mirrors.is_empty() || self.format >= 2 && !peers.is_empty();
         require(
             has_source,
             "mirrors",
-            "have a URL, unless `format` is 2 and `peers` has a ticket",
+            "have a URL, unless `format` is at least 2 and `peers` has a ticket",
         )?;
         require(
             mirrors.iter().all(|url| is_mirror(url)),

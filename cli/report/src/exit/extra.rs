@@ -52,6 +52,8 @@ impl From<&ExtraError> for CliError {
             ExtraError::BehindWithoutConsent(_) => with(Code::Pending).hint("wait for a new set, or run `assize install NAME --yes` to take the earlier version"),
             ExtraError::NoSource => with(Code::Policy).hint("add `--mirror URL`, `--node TICKET` or `--node self`"),
             ExtraError::NotListening => with(Code::Usage).hint("remove that setting"),
+            ExtraError::NoCatalogue(_) => with(Code::Failed).hint("ask an admin or a member to run `assize node start` or `assize push`; an admin can replace a lost catalogue with `assize group change --packages DIR --only ATTR`"),
+            ExtraError::FalseCatalogue(_) => with(Code::Failed).hint("do not sign it; make the draft yourself with `assize group draft --packages DIR`"),
             ExtraError::OpenMirror(_) => with(Code::Usage).hint("let its server demand a login, and run `assize group login URL`"),
             ExtraError::MirrorCharacter(_, character) => with(Code::Policy).hint(format!("write it as `%{:02X}`", u32::from(*character))),
             ExtraError::PushMayLeak => with(Code::Failed).hint("push only to a mirror that `assize group show` lists"),

@@ -55,8 +55,9 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "URL", num_args = 1..)]
     pub(super) mirror: Vec<Address>,
 
-    /// Add nodes to which everyone connects, by their ticket, or `self` for this machine's
-    #[arg(long, value_name = "TICKET|self", num_args = 1.., value_parser = node)]
+    /// Add nodes to which everyone connects: by their ticket, `self` for this machine's, or the URL at
+    /// which one serves `--http`
+    #[arg(long, value_name = "TICKET|self|URL", num_args = 1.., value_parser = node)]
     pub(super) node: Vec<Node>,
 
     /// Let only the holders of the link read the group; in a private group, void the earlier links
@@ -87,6 +88,11 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     delay: Option<Duration>,
 
+    /// Format of the document; with 3, the members sign their results, and users download little more
+    /// than the programs, but need a recent Assize [default: unchanged, or 3]
+    #[arg(long, value_name = "2|3", value_parser = clap::value_parser!(u8).range(2..=3))]
+    format: Option<u8>,
+
     #[command(flatten)]
     ignored: Ignored,
 }
@@ -95,21 +101,36 @@ pub(crate) struct Draft {
 pub(super) enum Node {
     Own,
     Other(Ticket),
+    /// The web server of a node, which users read as a mirror.
+    Web(Address),
 }
 
-fn node(text: &str) -> Result<Node, protocol::ticket::TicketError> {
+fn node(text: &str) -> Result<Node, String> {
     if text == trust::roster::SELF {
         Ok(Node::Own)
+    } else if Address::is_meant(text) {
+        text.parse().map(Node::Web).map_err(|error| error.to_string())
     } else {
-        protocol::text::pasted(text).parse().map(Node::Other)
+        protocol::text::pasted(text)
+            .parse::<Ticket>()
+            .map(Node::Other)
+            .map_err(|error| error.to_string())
     }
 }
 
 impl Node {
-    fn into_ticket(self, context: &Context) -> Result<Ticket, CliError> {
+    pub(super) fn address(&self) -> Option<Address> {
+        match self {
+            Self::Web(address) => Some(address.clone()),
+            Self::Own | Self::Other(_) => None,
+        }
+    }
+
+    fn into_ticket(self, context: &Context) -> Result<Option<Ticket>, CliError> {
         let ticket = match self {
             Self::Own => context.call().own_ticket()?,
             Self::Other(ticket) => ticket,
+            Self::Web(_) => return Ok(None),
         };
         if !node::net::tickets::has_public_address(&ticket) {
             context.tell(
@@ -117,7 +138,7 @@ impl Node {
                  set its `network.external`, or add a server with `--node TICKET`",
             );
         }
-        Ok(ticket)
+        Ok(Some(ticket))
     }
 }
 
@@ -190,13 +211,16 @@ impl Draft {
             packages: self.packages.map(project),
             allowed: self.ignored.allowed(false),
         };
-        let nodes = self
-            .node
-            .into_iter()
-            .map(|node| node.into_ticket(context))
-            .collect::<Result<_, _>>()?;
-        let additions =
-            Additions { nodes, is_secret_new: self.private, is_delay_new: delay.is_some() };
+        let served = self.node.iter().filter_map(Node::address).collect();
+        let nodes = self.node.into_iter().filter_map(|node| node.into_ticket(context).transpose());
+        let is_new = context.machine.group()?.is_none();
+        let additions = Additions {
+            nodes: nodes.collect::<Result<_, _>>()?,
+            is_secret_new: self.private,
+            is_delay_new: delay.is_some(),
+            has_results: self.format.map(|format| format == 3).or(is_new.then_some(true)),
+            served,
+        };
         Ok(context.call().draft(&changes, &additions)?)
     }
 }

@@ -191,7 +191,7 @@ impl Start {
                 .map(Into::into)
                 .collect();
         }
-        if draft.mirror.is_empty() && draft.node.is_empty() {
+        if draft.mirror.is_empty() && draft.node.iter().all(|node| node.address().is_some()) {
             draft.node.push(Node::Own);
         }
         let place = self.push.clone().or(self.ci.clone());

@@ -12,7 +12,7 @@ use node::{
     machine::{
         Error, Event, Frontend, Reach,
         group::{
-            duties::{Follower, Keeper, Kept, Lookout, Worked, Worker},
+            duties::{Follower, Keeper, Kept, Lookout, Reporter, Worked, Worker},
             pushing,
         },
         notice::Notice,
@@ -21,7 +21,7 @@ use node::{
 };
 use platform::files::{ChangeStamp, change_stamp};
 use report::{
-    conditions::{Condition, Kind},
+    conditions::{self, Condition, Kind},
     exit::CliError,
     network::Log,
     notices::{self, Weight},
@@ -141,6 +141,11 @@ pub(super) fn spawn(
     chores.repeat("the votes of this machine become stale", (), |shared, ()| shared.stay_fresh());
     chores.repeat("this node gets no updates from the group", Follower::default(), Shared::follow);
     chores.repeat(BUILDS_NOTHING, Building::default(), Shared::build);
+    chores.repeat(
+        "users get no signed results from this member",
+        Reporter::default(),
+        Shared::sign_results,
+    );
     chores.repeat("this node keeps nothing for the group", Keeper::default(), Shared::keep);
     chores.repeat("the mirror gets no updates", None, Shared::push);
     chores.repeat("dissent may go unnoticed", Lookout::default(), Shared::look_out);
@@ -312,10 +317,20 @@ impl Shared {
         }
     }
 
+    fn sign_results(&self, reporter: &mut Reporter) -> Step {
+        let reported = reporter.step(&self.context.call(), &self.store, self.vitals.news())?;
+        let Some(reported) = reported else { return Ok(Pace::Idle) };
+        self.report("results", reported.false_entries.iter().map(conditions::false_entry));
+        Ok(if reported.has_more { Pace::Busy } else { Pace::Idle })
+    }
+
     fn keep(&self, keeper: &mut Keeper) -> Step {
         let kept = keeper.step(&self.context.call(), &self.store)?;
         let Some(kept @ Kept { downloaded, evicted, .. }) = kept else { return Ok(Pace::Idle) };
         debug!(downloaded, evicted, "compared the store with the group's packages");
+        if downloaded > 0 {
+            self.vitals.add_news();
+        }
         if evicted > 0 {
             self.background
                 .write("evicted", &format!("evicted {}", output::count(evicted, "archive")));
@@ -324,7 +339,7 @@ impl Shared {
 
         // This step follows every build, download and new version, which all leave gaps in the heap.
         platform::heap::release_free_pages();
-        Ok(if downloaded > 0 { Pace::Busy } else { Pace::Idle })
+        Ok(if downloaded > 0 || kept.has_more { Pace::Busy } else { Pace::Idle })
     }
 
     /// `pushed` is the revision that the mirror has.
@@ -337,7 +352,7 @@ impl Shared {
             info!("pushing to the mirror");
             Push::to(place).write(&self.context)?;
             *pushed = revision;
-            // Each push rewrites whole feeds, and a bucket charges for that.
+            // A bucket charges for each write.
             return Ok(Pace::Resting);
         }
         Ok(Pace::Idle)

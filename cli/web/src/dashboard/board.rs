@@ -72,7 +72,12 @@ impl Board {
         for listing in listings::programs(call)? {
             let package = listings::judge(call, &judgement, &listing)?;
             let fault = node::machine::votes::programs::judge(call, store, &judgement, &listing)?;
-            let summary = summaries::for_program(&listing, package.as_ref(), fault);
+            let signed = summaries::for_signed_program(call, &judgement, &listing)
+                .filter(|_| package.is_none() && fault.is_none());
+            let (summary, actions) = signed.unwrap_or_else(|| {
+                (summaries::for_program(&listing, package.as_ref(), fault), Vec::new())
+            });
+            steps.extend(actions);
             steps.extend(package.iter().flat_map(|package| &package.steps).map(|step| step.action));
             programs.push(Row { listing, summary: Some(summary), is_current: true });
         }
@@ -117,7 +122,7 @@ impl Catalogue {
             return Ok(Self { steps: Some(BTreeSet::new()), ..Self::default() });
         };
         // The overview shows the faults of mirrors, and the store's votes still count.
-        let _ = call.ask_mirrors(store);
+        let _ = call.for_results().ask_mirrors(store);
         let begun = attest::now();
         let (set, next) = (group.packages(begun), group.packages(u64::MAX));
         // On a busy node, the first verdicts are outdated before the last ones are reached.

@@ -1,7 +1,7 @@
-//! Judges all known actions, for the lists of builds, the builders' records and the metrics.
+//! Judges the recent and the disputed actions, for the lists of builds, the builders' records and the metrics.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -17,12 +17,13 @@ use store::{Store, Usage};
 use trust::{
     audit::{ClaimStatus, Dispute, Severity},
     date::Day,
-    ledger::ProofStatus,
+    ledger::{ActionClaim, ProofStatus},
     verdict::Outcome,
 };
 
-/// Maximum number of actions in a survey.
-const ACTIONS_MAX: usize = 500_000;
+/// Maximum number of last entries that a survey reads of each feed, and of this machine's builds. The
+/// built-in set takes about as many.
+const RECENT_MAX: usize = 12_000;
 
 /// Maximum number of months in an attester's record. Older months are merged into the oldest one
 /// that is kept.
@@ -89,8 +90,8 @@ pub(super) struct Survey {
     pub(super) missing_votes: BTreeMap<Name, usize>,
     /// The store's disk usage.
     pub(super) usage: Option<Usage>,
-    /// The number of known actions beyond [`ACTIONS_MAX`], which are not in the survey.
-    pub(super) omitted_actions: usize,
+    /// The number of statements before the last [`RECENT_MAX`] of their feeds.
+    pub(super) omitted_statements: u64,
 }
 
 impl Survey {
@@ -98,14 +99,7 @@ impl Survey {
         let begun = Instant::now();
         let time = attest::now();
         let judgement = call.judgement(store, None)?;
-        let mut actions = store.attested_actions()?;
-        for built in store.realisations()? {
-            actions.push(built?.action);
-        }
-        actions.sort_unstable();
-        actions.dedup();
-        let omitted_actions = actions.len().saturating_sub(ACTIONS_MAX);
-        actions.truncate(ACTIONS_MAX);
+        let (actions, omitted_statements) = recent_actions(store)?;
         let mut records: BTreeMap<Name, Record> = BTreeMap::new();
         for (name, _) in judgement.roster().iter() {
             records.entry(name.clone()).or_default();
@@ -147,9 +141,27 @@ impl Survey {
             records,
             missing_votes,
             usage,
-            omitted_actions,
+            omitted_statements,
         })
     }
+}
+
+/// Returns the actions of a survey, and the number of statements that are too old for it.
+fn recent_actions(store: &Store) -> Result<(BTreeSet<ActionId>, u64), CliError> {
+    let mut actions = BTreeSet::from_iter(store.disputed_actions()?);
+    for built in store.realisations()?.take(RECENT_MAX) {
+        actions.insert(built?.action);
+    }
+
+    let mut omitted = 0;
+    for key in store.attesters()? {
+        let first = store.head(&key)?.len().saturating_sub(RECENT_MAX as u64);
+        omitted += first;
+        for signed in store.statements(&key, first) {
+            actions.extend(ActionClaim::from_statement(&signed?).map(|claim| claim.action));
+        }
+    }
+    Ok((actions, omitted))
 }
 
 /// Adds each statement about an action to its attester's track record.

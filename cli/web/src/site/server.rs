@@ -1,7 +1,7 @@
-//! Serves the paths of a site from a running node. All of them are public and read-only.
+//! Serves the paths of a site and of a mirror from a running node. All of them are read-only.
 //!
-//! The page comes from this program, and feeds and archives come from the store. Everything that
-//! they lack comes from a directory.
+//! The page comes from this program, and the mirror's files come from the store. Everything that they
+//! lack comes from a directory. In a private group, the mirror's files need its token.
 
 use std::{
     fs::File,
@@ -15,21 +15,21 @@ use axum::{
     Router,
     body::Body,
     extract::{Path as UrlPath, State},
-    http::{StatusCode, header},
+    http::{HeaderMap, StatusCode, header},
     response::{IntoResponse as _, Response},
     routing::get,
 };
-use node::attest::audience::Audience;
-use platform::paths::Real as _;
-use protocol::{
-    evidence::{self, Evidence},
-    key::AttesterKey,
+use node::{
+    cache::Cache,
+    mirror::serve::{MirrorFile, Served},
 };
+use platform::paths::Real as _;
+
 use report::exit::{CliError, Code};
 use store::Store;
 use tokio::{net::TcpListener, task};
 
-use super::{ARCHIVES, FEEDS, INDEX, PAGE};
+use super::{INDEX, PAGE};
 use crate::listener::LimitedListener;
 
 /// Maximum number of open connections.
@@ -44,7 +44,7 @@ pub struct Server {
 }
 
 struct Files {
-    store: Arc<Store>,
+    mirror: Served,
     /// The canonical path of the site.
     directory: Option<PathBuf>,
 }
@@ -63,19 +63,40 @@ impl Server {
             CliError::new(Code::Failed, format!("cannot listen on {address}: {error}"))
                 .hint("choose another port for `--http`")
         })?;
-        Ok(Self { listener, files: Files { store, directory: site.map(Path::real).transpose()? } })
+        let mirror = Served { cache: Cache::new(store.home()), store };
+        Ok(Self { listener, files: Files { mirror, directory: site.map(Path::real).transpose()? } })
+    }
+
+    /// Shares the machine's cache, which already knows where the reports of long feeds are.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_cache(mut self, cache: &Cache) -> Self {
+        self.files.mirror.cache = cache.clone();
+        self
     }
 
     pub async fn serve(self) -> io::Result<()> {
         let router = Router::new()
-            .route("/", get(async |files| respond(files, UrlPath("index.html".into())).await))
+            .route(
+                "/",
+                get(async |files, request| {
+                    respond(files, UrlPath("index.html".into()), request).await
+                }),
+            )
             .route("/{*path}", get(respond))
             .with_state(Arc::new(self.files));
         axum::serve(LimitedListener::new(self.listener, CONNECTIONS_MAX), router).await
     }
 }
 
-async fn respond(State(files): State<Arc<Files>>, UrlPath(path): UrlPath<String>) -> Response {
+async fn respond(
+    State(files): State<Arc<Files>>,
+    UrlPath(path): UrlPath<String>,
+    request: HeaderMap,
+) -> Response {
+    let login = request.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+    let token = login.and_then(|login| login.strip_prefix("Bearer ")).map(str::to_owned);
+
     let headers = [
         (header::CONTENT_TYPE, media_type(&path)),
         // Pages of other origins use this node as a mirror.
@@ -88,9 +109,13 @@ async fn respond(State(files): State<Arc<Files>>, UrlPath(path): UrlPath<String>
             if page_file(&path).is_some() { "" } else { "script-src 'none'; worker-src 'none'" },
         ),
     ];
-    match task::spawn_blocking(move || files.open(&path)).await {
-        Ok(Some(body)) => (headers, body).into_response(),
-        _ => (StatusCode::NOT_FOUND, headers).into_response(),
+    match task::spawn_blocking(move || files.open(&path, token.as_deref())).await {
+        Ok(Ok(body)) => (headers, body).into_response(),
+        Ok(Err(status @ StatusCode::UNAUTHORIZED)) => {
+            (status, headers, [(header::WWW_AUTHENTICATE, "Bearer")]).into_response()
+        }
+        Ok(Err(status)) => (status, headers).into_response(),
+        Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, headers).into_response(),
     }
 }
 
@@ -112,25 +137,25 @@ fn media_type(path: &str) -> &'static str {
 }
 
 impl Files {
-    fn open(&self, path: &str) -> Option<Body> {
+    fn open(&self, path: &str, token: Option<&str>) -> Result<Body, StatusCode> {
         if let Some(content) = page_file(path) {
-            return Some(content.into());
+            return Ok(content.into());
         }
-        if let Some((FEEDS, key)) = path.split_once('/')
-            && let Some(feed) = self.feed(format!("key:{key}").parse().ok()?)
-        {
-            return Some(feed);
-        }
-        let from_store = match path.split_once('/') {
-            Some((ARCHIVES, hash)) if Audience::read(self.store.home()) == Audience::Everyone => {
-                let nar =
-                    format!("nar:{hash}").parse().ok().filter(|nar| self.store.is_shared_nar(nar));
-                nar.and_then(|nar| File::open(self.store.nar_path(&nar)).ok())
+
+        let mut content = None;
+        if let Some(file) = MirrorFile::from_path(path) {
+            if !self.mirror.admits(token) {
+                return Err(StatusCode::UNAUTHORIZED);
             }
-            _ => None,
-        };
-        let file = from_store.or_else(|| self.in_directory(path))?;
-        Some(stream(move |piece| (&file).take(PIECE_BYTES as u64).read_to_end(piece).map(drop)))
+            content = self.mirror.open(&file).map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?;
+        }
+
+        let mut content = content
+            .or_else(|| Some(Box::new(self.in_directory(path)?)))
+            .ok_or(StatusCode::NOT_FOUND)?;
+        Ok(stream(move |piece| {
+            content.by_ref().take(PIECE_BYTES as u64).read_to_end(piece).map(drop)
+        }))
     }
 
     fn in_directory(&self, path: &str) -> Option<File> {
@@ -145,31 +170,6 @@ impl Files {
             .iter()
             .any(|name| name.as_encoded_bytes().starts_with(b"."));
         (found.is_file() && !is_hidden).then(|| File::open(found).ok())?
-    }
-
-    fn feed(&self, key: AttesterKey) -> Option<Body> {
-        let store = self.store.clone();
-        // The proofs are read first, so that a signed head is never ahead of the entries.
-        let proofs = store.key_evidence(&key).ok()?.into_iter();
-        let proofs = proofs
-            .filter(|proof| !matches!(proof, Evidence::Statement(_)))
-            .flat_map(|proof| proof.to_bytes());
-        let mut start: Vec<_> = evidence::MAGIC.iter().copied().chain(proofs).collect();
-        if start == evidence::MAGIC && store.head(&key).ok()?.is_empty() {
-            return None;
-        }
-        let mut next = 0;
-        Some(stream(move |piece| {
-            piece.append(&mut start);
-            for signed in store.statements(&key, next) {
-                piece.extend(Evidence::Statement(signed.map_err(io::Error::other)?).to_bytes());
-                next += 1;
-                if piece.len() >= PIECE_BYTES {
-                    break;
-                }
-            }
-            Ok(())
-        }))
     }
 }
 

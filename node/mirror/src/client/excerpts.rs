@@ -23,11 +23,11 @@ use trust::limits::SUCCESSIONS_MAX;
 use super::{Mirrors, Outcome, Pace, Problem, lock};
 use crate::{
     Address,
-    excerpt::{Excerpt, is_sound, statements, successor},
+    excerpt::{Excerpt, TAIL_ENTRIES_MAX, is_sound, statements, successor},
     feed_file::Tip,
     feed_path, in_parallel,
     index::{self, Block, Index},
-    index_path, read_limited,
+    index_path, read_limited, segments,
 };
 
 /// Maximum size of an excerpt's tail, in bytes.
@@ -61,6 +61,7 @@ impl Mirrors {
         pace: Pace,
         key: &AttesterKey,
         known: Option<&Excerpt>,
+        end: Tip,
     ) -> Result<Excerpt, Problem> {
         let path = index_path(key);
         let wrong = || Problem::invalid(&path)("it does not match the feed");
@@ -68,8 +69,23 @@ impl Mirrors {
             Some(known) => (known.index_file.clone(), known.range()),
             None => (self.read(mirror, &path, index::BYTES_MAX, pace)?, Vec::new()),
         };
-        let from = Index::parse(&index).ok_or_else(wrong)?.end + range.len() as u64;
-        range.extend(self.range(mirror, key, from..u64::MAX, pace)?);
+        let parsed = Index::parse(&index).ok_or_else(wrong)?;
+        let next = known.map_or(parsed.entries(), |known| known.head().len());
+
+        match self.entries(mirror, pace, key, next..end.len.min(next + TAIL_ENTRIES_MAX)) {
+            Ok(entries) if !entries.is_empty() => {
+                range.extend(&segments::to_file(&entries)[MAGIC.len()..])
+            }
+            Ok(_) | Err(Problem::Missing(_)) => {
+                range.extend(self.range(
+                    mirror,
+                    key,
+                    parsed.end + range.len() as u64..u64::MAX,
+                    pace,
+                )?);
+            }
+            Err(problem) => return Err(problem),
+        }
         Excerpt::verify(key, index, &range).ok_or_else(wrong)
     }
 
@@ -93,7 +109,7 @@ impl Mirrors {
         let mut found = None;
         let mut suspects = Vec::new();
         let Ok(_) = self.try_each::<Infallible>(Pace::Slow, |mirror, pace| {
-            match self.range(mirror, key, block.bytes.clone(), pace) {
+            match self.block_bytes(mirror, pace, key, block) {
                 Ok(bytes) if blake3::hash(&bytes) == block.hash => {
                     found = Some(bytes);
                     return Ok(Outcome::Done);
@@ -113,6 +129,25 @@ impl Mirrors {
             self.blame(mirror, hash_mismatch(key));
         }
         Some(bytes)
+    }
+
+    /// Downloads a block as a range of the feed's file, or else as the start of a segment.
+    fn block_bytes(
+        &self,
+        mirror: &Address,
+        pace: Pace,
+        key: &AttesterKey,
+        block: &Block,
+    ) -> Result<Vec<u8>, Problem> {
+        let len = (block.bytes.end - block.bytes.start) as usize;
+        match self.range(mirror, key, block.bytes.clone(), pace) {
+            // A mirror that has changed to segments keeps its old file.
+            Ok(bytes) if bytes.len() < len => {}
+            Err(Problem::Missing(_)) => {}
+            result => return result,
+        }
+        let file = self.segment_file(mirror, pace, key, block.number)?;
+        Ok(file.into_iter().skip(MAGIC.len()).take(len).collect())
     }
 
     /// Returns the entries before an excerpt. Its checkpoint covers them, so the index plays no part.
@@ -138,19 +173,36 @@ impl Mirrors {
         key: &AttesterKey,
         excerpt: &Excerpt,
     ) -> Result<Vec<Signed>, Problem> {
-        let path = feed_path(key);
-        let mut file = Vec::new();
-        let body = self.open(mirror, &path, 0..u64::MAX, pace)?.body;
-        body.take(excerpt.index.end).read_to_end(&mut file).map_err(Problem::invalid(&path))?;
-        if (file.len() as u64) < excerpt.index.end {
-            return Err(Problem::Missing(path));
-        }
-        let entries = statements(key, &file[MAGIC.len()..]);
+        let entries = match self.entries(mirror, pace, key, 0..excerpt.index.entries()) {
+            Ok(entries) if entries.len() as u64 == excerpt.index.entries() => entries,
+            Ok(_) | Err(Problem::Missing(_)) => {
+                self.start_of_file(mirror, pace, key, excerpt.index.end)?
+            }
+            Err(problem) => return Err(problem),
+        };
+
         let mut head = Head::empty(*key);
         for entry in entries.iter().chain(&excerpt.tail) {
             head = head.follow(entry).map_err(|_| hash_mismatch(key))?;
         }
         Ok(entries)
+    }
+
+    fn start_of_file(
+        &self,
+        mirror: &Address,
+        pace: Pace,
+        key: &AttesterKey,
+        len: u64,
+    ) -> Result<Vec<Signed>, Problem> {
+        let path = feed_path(key);
+        let mut file = Vec::new();
+        let body = self.open(mirror, &path, 0..u64::MAX, pace)?.body;
+        body.take(len).read_to_end(&mut file).map_err(Problem::invalid(&path))?;
+        if (file.len() as u64) < len {
+            return Err(Problem::Missing(path));
+        }
+        Ok(statements(key, &file[MAGIC.len()..]))
     }
 }
 

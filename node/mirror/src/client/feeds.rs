@@ -7,6 +7,7 @@ use std::{
 };
 
 use attest::{
+    briefing::{Briefing, GAP_MAX, Tail},
     key::{Doubt, Keys},
     summary::Summary,
 };
@@ -17,7 +18,7 @@ use protocol::{
     limits::{EVIDENCE_BYTES_MAX, STATEMENT_BYTES_MAX},
 };
 use store::{IngestError, Kept, LookupError, Store};
-use trust::{group::Document, limits::SUCCESSIONS_MAX};
+use trust::{group::Document, limits::SUCCESSIONS_MAX, results::Encoded};
 
 use super::{Mirrors, Outcome, Pace, Problem, excerpts::distrust_key, lock};
 use crate::{
@@ -25,6 +26,8 @@ use crate::{
     excerpt::{Excerpt, TAIL_ENTRIES_MAX, is_sound, successor},
     feed_file::{Tip, tip},
     feed_path, in_parallel,
+    segments::SHORT_FEED_MAX,
+    tail_path,
 };
 
 /// Maximum number of feeds that are downloaded at once.
@@ -82,6 +85,8 @@ struct Updated {
     /// The mirrors that have supplied the feed without a fault.
     suppliers: Vec<Address>,
     successor: Option<AttesterKey>,
+    /// The ends of the mirrors' copies, if the feed was skipped.
+    tails: Vec<Tail>,
 }
 
 /// The feeds to ask for. Those of successors are included.
@@ -95,12 +100,20 @@ pub struct Wanted {
 
 impl Mirrors {
     /// Adds everything that any mirror has about the wanted feeds to the store.
-    pub fn update(
+    pub fn update(&self, store: &Store, cache: &Cache, wanted: Wanted) -> Result<(), IngestError> {
+        self.update_or_skip(store, cache, wanted, false).map(drop)
+    }
+
+    /// Like [`Mirrors::update`]. With `is_brief`, it skips each feed of which the store lacks many entries,
+    /// and returns the ends of those.
+    #[doc(hidden)]
+    pub fn update_or_skip(
         &self,
         store: &Store,
         cache: &Cache,
         Wanted { mut keys, group, is_light }: Wanted,
-    ) -> Result<(), IngestError> {
+        is_brief: bool,
+    ) -> Result<Vec<Tail>, IngestError> {
         let mirrors = lock(&self.answering).clone();
         let offers = in_parallel(&mirrors, usize::MAX, |mirror| Offer {
             mirror: mirror.clone(),
@@ -111,14 +124,19 @@ impl Mirrors {
             .sort_by_key(|mirror| offers.iter().position(|offer| offer.mirror == *mirror));
         let mut seen = BTreeSet::new();
         let mut useful = BTreeSet::new();
+        let mut all_tails = Vec::new();
         for _ in 0..=SUCCESSIONS_MAX {
             keys.retain(|key| seen.insert(*key));
             let results = in_parallel(&keys, THREADS_MAX, |&key| {
-                Feed { mirrors: self, store, cache, group: group.as_deref(), key }
-                    .update(&offers, is_light)
+                let feed = Feed { mirrors: self, store, cache, group: group.as_deref(), key };
+                if is_brief && let Some(skipped) = feed.skip(&offers)? {
+                    return Ok(skipped);
+                }
+                feed.update(&offers, is_light)
             });
             for result in results {
-                let Updated { suppliers, successor } = result?;
+                let Updated { suppliers, successor, tails } = result?;
+                all_tails.extend(tails);
                 useful.extend(suppliers);
                 keys.extend(successor);
             }
@@ -129,7 +147,7 @@ impl Mirrors {
                 self.blame(mirror, Problem::Missing(HEADS.into()));
             }
         }
-        Ok(())
+        Ok(all_tails)
     }
 
     fn heads(&self, mirror: &Address) -> Option<Vec<UnverifiedEvidence>> {
@@ -159,7 +177,7 @@ impl Feed<'_> {
         let Self { store, key, .. } = self;
         if is_light && let Some(excerpt) = self.update_excerpt(offers)? {
             let successor = successor(store, key, Some(&excerpt))?;
-            return Ok(Updated { suppliers: Vec::new(), successor });
+            return Ok(Updated { suppliers: Vec::new(), successor, tails: Vec::new() });
         }
         let suppliers = self.update_store(offers)?;
         if let Some(excerpt) = Excerpt::load(store, key) {
@@ -167,21 +185,70 @@ impl Feed<'_> {
             self.keep(Vec::from_iter(excerpt.tail.last().cloned().map(Evidence::Statement)))?;
             excerpt.retire(store);
         }
-        Ok(Updated { suppliers, successor: successor(store, key, None)? })
+        Ok(Updated { suppliers, successor: successor(store, key, None)?, tails: Vec::new() })
+    }
+
+    /// Gets only the ends of the mirrors' copies. Returns `None` if the store lacks few entries.
+    fn skip(&self, offers: &[Offer]) -> Result<Option<Updated>, IngestError> {
+        let Self { mirrors, store, key, .. } = self;
+        let mut tips = self.tips(offers)?;
+        let stored = store.head(key)?.len();
+        tips.retain(|_, end| end.len > stored + GAP_MAX);
+        if tips.is_empty() {
+            return Ok(None);
+        }
+
+        let known = Briefing::load(store.home(), key);
+        let mut len = known.as_ref().map_or(0, |known| known.head().len());
+        let mut successor = known.and_then(|known| known.successor());
+        let mut tails = Vec::from_iter(tips.values().map(|end| Tail {
+            key: *key,
+            len: end.len,
+            entries: Vec::new(),
+        }));
+
+        mirrors.try_each::<IngestError>(Pace::Slow, |mirror, pace| {
+            if tips.get(mirror).is_none_or(|end| end.len <= len) {
+                return Ok(Outcome::Continue);
+            }
+            let entries = match mirrors.tail(mirror, pace, key) {
+                Ok(entries) => entries.iter().map(Encoded::from).collect(),
+                Err(Problem::Missing(_)) => return Ok(Outcome::Continue),
+                Err(problem) => return Ok(Outcome::Failed(problem)),
+            };
+
+            let tail = Tail { key: *key, len: 0, entries };
+            let Some(verified) = tail.verify() else {
+                return Ok(Outcome::Failed(Problem::invalid(&tail_path(key))(
+                    "it is not the end of the feed",
+                )));
+            };
+            len = len.max(verified.head().len());
+            successor = successor.or(verified.successor());
+            tails.push(tail);
+            Ok(Outcome::Continue)
+        })?;
+        Ok(Some(Updated { suppliers: Vec::new(), successor, tails }))
+    }
+
+    /// Stores what the mirrors announce about this key, and returns the end of each one's copy.
+    fn tips<'o>(&self, offers: &'o [Offer]) -> Result<BTreeMap<&'o Address, Tip>, IngestError> {
+        let mut tips = BTreeMap::new();
+        for Offer { mirror, heads } in offers {
+            match self.store_announced(heads.as_deref().unwrap_or_default()) {
+                Ok(end) => tips.extend(end.map(|end| (mirror, end))),
+                Err(Failure::Mirror(problem)) => self.mirrors.blame(mirror, problem),
+                Err(Failure::Store(error)) => return Err(error),
+            }
+        }
+        Ok(tips)
     }
 
     /// Brings the excerpt up to date. Returns `None` if the whole feed is needed: it is short, no mirror
     /// has an index, or there is a contradiction or a revocation to check.
     fn update_excerpt(&self, offers: &[Offer]) -> Result<Option<Excerpt>, IngestError> {
         let Self { mirrors, store, cache, key, .. } = self;
-        let mut tips = BTreeMap::new();
-        for Offer { mirror, heads } in offers {
-            match self.store_announced(heads.as_deref().unwrap_or_default()) {
-                Ok(end) => tips.extend(end.map(|end| (mirror, end))),
-                Err(Failure::Mirror(problem)) => mirrors.blame(mirror, problem),
-                Err(Failure::Store(error)) => return Err(error),
-            }
-        }
+        let tips = self.tips(offers)?;
         let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
         let len = proofs.head.map_or(0, |head| head.entries());
         let stored = store.head(key)?;
@@ -207,7 +274,7 @@ impl Feed<'_> {
                 best.iter().all(|old| new.keeps(old))
                     && known.chain(shorter).all(|end| mirrors.covers(cache, new, end))
             };
-            match mirrors.excerpt(mirror, pace, key, known) {
+            match mirrors.excerpt(mirror, pace, key, known, *end) {
                 Ok(new) if new.is_light() && extends(&new) && new.save(store).is_ok() => {
                     best = Some(new)
                 }
@@ -268,6 +335,9 @@ impl Feed<'_> {
         if self.has_reached(end)? {
             return Ok(());
         }
+        if end.len > SHORT_FEED_MAX && self.download_segments(mirror, pace, end)? {
+            return Ok(());
+        }
         if !self.store.head(&self.key)?.is_empty() {
             match self.download(mirror, pace, Extent::AfterStored) {
                 Ok(()) if self.has_reached(end)? => return Ok(()),
@@ -282,6 +352,33 @@ impl Feed<'_> {
             return Err(Problem::Lagging(feed_path(&self.key)).into());
         }
         Ok(())
+    }
+
+    /// Stores the entries up to `end`. Returns `false` if the mirror's segments do not lead there.
+    fn download_segments(&self, mirror: &Address, pace: Pace, end: Tip) -> Result<bool, Failure> {
+        let stored_len = || self.store.head(&self.key).map(|head| head.len());
+        loop {
+            // The last entry that both copies have reveals a fork.
+            let len = stored_len()?;
+            let wanted = len.min(end.len).saturating_sub(1)..end.len;
+            let entries = match self.mirrors.segments(mirror, pace, &self.key, wanted) {
+                Err(Problem::Missing(_)) => return Ok(false),
+                entries => entries?,
+            };
+
+            self.ingest(
+                entries.into_iter().map(|entry| Evidence::Statement(entry).into()).collect(),
+            )?;
+            if self.has_reached(end)? {
+                return Ok(true);
+            }
+            if stored_len()? == len
+                || Summary::read(self.store, self.cache, &self.key, self.group)?.offset
+                    > EVIDENCE_BYTES_MAX
+            {
+                return Ok(false);
+            }
+        }
     }
 
     /// Returns `true` if the store has the feed up to `end`, or all that counts of a forked feed.

@@ -71,6 +71,11 @@ impl Driver {
                 tokio::spawn(async move { reply.send(json!(files.await)) });
                 return;
             }
+            Query::Tails => {
+                let tails = self.request_tails();
+                tokio::spawn(async move { reply.send(json!(tails.await)) });
+                return;
+            }
             Query::Company => json!(self.company()),
             Query::Shortage(nar) => json!(self.downloads.shortage(&nar)),
         };

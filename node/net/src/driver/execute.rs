@@ -49,7 +49,7 @@ impl Requester {
     /// Returns `None` if the peer is not connected, or the stream breaks.
     pub async fn ask(&self, peer: PeerId, action: ActionId) -> Option<Answer> {
         let (reply, opening) = oneshot::channel();
-        self.0.send(Event::Execute { peer, reply }).await.ok()?;
+        self.0.send(Event::Open { peer, protocol: crate::EXECUTE, reply }).await.ok()?;
         let mut stream = timeout(STREAM_TIMEOUT, opening.await.ok()?).await.ok()?.ok()?;
         frame::write(&mut stream, action.as_bytes()).await.ok()?;
         Answer::read(&mut stream).await.ok()

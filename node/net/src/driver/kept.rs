@@ -11,7 +11,10 @@ use std::{
     thread,
 };
 
-use attest::judgement::{TrustState, TrustStateError};
+use attest::{
+    briefing::Briefing,
+    judgement::{TrustState, TrustStateError},
+};
 use protocol::{
     evidence::{Evidence, UnverifiedEvidence},
     feed::FeedError,
@@ -38,7 +41,15 @@ pub(super) fn followed_attesters(
     let roster = attest::agreement::with_former_members(store.home(), own)?;
     let trust = TrustState::new(store.clone(), roster, None, own)?;
     let roster = trust.roster().iter().map(|(_, attester)| attester.key);
-    Ok(roster.chain(trust.voters().keys().map(|(key, _)| *key)).chain(own).collect())
+    let mut keys =
+        BTreeSet::from_iter(roster.chain(trust.voters().keys().map(|(key, _)| *key)).chain(own));
+
+    let stored_successor = |key: &AttesterKey| trust.key_statuses().get(key)?.successor();
+    for briefing in Briefing::load_all(store.home(), keys.clone(), stored_successor) {
+        keys.insert(briefing.head().attester());
+        keys.extend(briefing.successor());
+    }
+    Ok(keys)
 }
 
 /// Creates the replicator for the feeds in a store.

@@ -56,7 +56,8 @@ impl Driver {
         // Evidence may arrive while its attester is being added to the roster.
         let is_misplaced = !self.unknown.among(self.replicator.followed()).is_empty();
         self.read_changed_group();
-        if self.roster.has_changed() || is_misplaced {
+        self.limit_gaps();
+        if self.roster.has_changed() | self.briefings.has_changed() || is_misplaced {
             self.follow();
         }
         if self.peers.has_changed()

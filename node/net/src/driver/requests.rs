@@ -143,7 +143,7 @@ impl Driver {
     }
 }
 
-async fn round_trip(
+pub(super) async fn round_trip(
     stream: oneshot::Receiver<Stream>,
     request: Vec<u8>,
     limit: usize,

@@ -41,9 +41,7 @@ impl Driver {
             Event::ArchiveAdded { nar, result } => self.on_archive_added(nar, result),
             Event::Reported { peer, own, report } => self.on_report(&peer, own, report),
             Event::Warning(message) => self.warn(&message),
-            Event::Execute { peer, reply } => {
-                let _ = reply.send(self.open(peer, crate::EXECUTE));
-            }
+            Event::Open { peer, protocol, reply } => _ = reply.send(self.open(peer, protocol)),
             Event::PieceSent { bytes } => {
                 self.upload.sent(bytes);
                 self.metrics.sent(bytes);

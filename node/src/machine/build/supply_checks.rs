@@ -161,10 +161,14 @@ impl Call {
         let Some(group) = self.machine.group()?.filter(|_| self.is_judged_by_group(root)) else {
             return Ok(Backing::Independent);
         };
-        let mut listed = group.terms().packages.iter().flat_map(|set| &set.attributes);
-        let is_requested =
-            |name: &String| evaluation.roots.iter().any(|package| package.attribute == *name);
-        Ok(if listed.any(is_requested) { Backing::Listed } else { Backing::InSet })
+        for set in &group.terms().packages {
+            for package in &evaluation.roots {
+                if self.may_be_built(set, &package.attribute)? {
+                    return Ok(Backing::Listed);
+                }
+            }
+        }
+        Ok(Backing::InSet)
     }
 
     /// Returns a function that tells the current silence. A mirror can also fail during a download.

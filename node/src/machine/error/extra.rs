@@ -44,6 +44,10 @@ pub enum ExtraError {
     RotatesBesideDraft,
     #[error("the members have failed to build `{}`, and its earlier version may lack a fix", escape_line(.0))]
     BehindWithoutConsent(String),
+    #[error("cannot read the catalogue of the group's package set")]
+    NoCatalogue(#[source] trust::results::table::Unavailable),
+    #[error("the draft's catalogue says more about `{}` than its package set does", escape_line(.0))]
+    FalseCatalogue(String),
     #[error("the group would have neither a mirror nor a node")]
     NoSource,
     #[error("this machine's node accepts no connections, because `network.listen` is empty")]

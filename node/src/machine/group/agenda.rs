@@ -20,6 +20,7 @@ use trust::{
 
 use super::{
     survey::{self, Examiner},
+    tables::{Signed, Tables},
     upkeep::{self, Age, Limits, Package, Set},
 };
 use crate::machine::{Call, Project, Result};
@@ -30,6 +31,8 @@ pub(super) struct Job {
     pub(super) set: Arc<PackageSet>,
     pub(super) root: PathBuf,
     pub(super) attribute: String,
+    /// `false` if the user has named a package that the group does not build.
+    is_listed: bool,
     /// The attribute's position in its set.
     position: usize,
     is_share: bool,
@@ -54,7 +57,9 @@ pub(super) struct Agenda {
 
 /// The work that a store has already done.
 pub(super) struct Finished {
-    pub(super) jobs: Vec<Job>,
+    /// The jobs for which the member's last report has an entry.
+    pub(super) signed: Vec<Job>,
+    pub(super) unsigned: Vec<Job>,
     /// The outputs and the sources that are in the store.
     pub(super) archives: BTreeSet<NarHash>,
 }
@@ -82,12 +87,14 @@ impl Agenda {
         let mut jobs = Vec::new();
         for set in survey::live_sets(&group) {
             let root = call.set_directory(set)?;
+            let listed = call.with_list(set)?.attributes;
             let set = Arc::new(set.clone());
-            let attributes = if only.is_empty() { &set.attributes } else { only };
+            let attributes = if only.is_empty() { &listed } else { only };
             jobs.extend(attributes.iter().enumerate().map(|(position, attribute)| Job {
                 set: set.clone(),
                 root: root.clone(),
                 attribute: attribute.clone(),
+                is_listed: only.is_empty() || listed.contains(attribute),
                 position,
                 is_share: !only.is_empty() || turns.is_share(&member, position),
                 is_repair: false,
@@ -109,17 +116,26 @@ impl Agenda {
     /// lost output of a replaced set that users still get.
     pub(super) fn take_finished(&mut self, call: &Call, store: &Arc<Store>) -> Result<Finished> {
         let examiner = Examiner::new(call, store, &self.group)?;
+        let mut tables = Tables::new(call, store, &self.group, Default::default())?;
         let mut sets = Vec::new();
+        let mut evaluated = BTreeSet::new();
         for (jobs, age) in
             self.jobs.chunk_by(|one, next| one.root == next.root).zip([Age::Current, Age::Waiting])
         {
-            let packages =
-                jobs.iter().map(|job| Ok(examiner.examine(&job.set, &job.attribute)?.package));
-            sets.push(Set {
-                archive: jobs[0].set.archive(),
-                age,
-                packages: packages.collect::<Result<_>>()?,
-            });
+            let mut packages = Vec::new();
+            for job in jobs {
+                packages.push(match tables.own_package(&job.set, &job.attribute) {
+                    Signed::Known(package) => examiner.take_stock(&job.set, package),
+                    Signed::Absent => {
+                        Package { attribute: job.attribute.clone(), ..Package::default() }
+                    }
+                    Signed::Open => {
+                        evaluated.insert((job.set.nar, job.attribute.clone()));
+                        examiner.examine(&job.set, &job.attribute)?.package
+                    }
+                });
+            }
+            sets.push(Set { archive: jobs[0].set.archive(), age, packages, pages: Vec::new() });
         }
         if self.is_whole && !sets.is_empty() {
             sets.extend(examiner.past_sets(&sets[0])?);
@@ -134,7 +150,9 @@ impl Agenda {
         let is_finished = |job: &mut Job| {
             plan.build.get(&job.set.nar).is_none_or(|names| !names.contains(&job.attribute))
         };
-        let finished = self.jobs.extract_if(.., is_finished).collect();
+        let finished = self.jobs.extract_if(.., is_finished);
+        let (unsigned, signed) =
+            finished.partition(|job| evaluated.contains(&(job.set.nar, job.attribute.clone())));
         for set in call.known_sets()? {
             if let Some(attributes) = plan.build.get(&set.nar)
                 && survey::live_sets(&self.group).all(|live| live.nar != set.nar)
@@ -145,7 +163,8 @@ impl Agenda {
 
         let archives = sets.iter().flat_map(|set| &set.packages).flat_map(Package::archives);
         Ok(Finished {
-            jobs: finished,
+            signed,
+            unsigned,
             archives: archives
                 .map(|archive| archive.nar)
                 .filter(|nar| store.contains(nar))
@@ -165,6 +184,7 @@ impl Agenda {
             set: set.clone(),
             root: root.clone(),
             attribute: attribute.clone(),
+            is_listed: true,
             position: 0,
             is_share: true,
             is_repair: true,
@@ -219,19 +239,30 @@ impl Job {
             .collect())
     }
 
+    /// Notes the job's packages for the next report, if the group has reports. `builder` counts only the
+    /// votes of one member.
+    pub(super) fn note(&self, builder: &Call, store: &Arc<Store>) -> Result<()> {
+        if self.set.catalogue().is_none() {
+            return Ok(());
+        }
+        builder.note_results(store, &self.set.nar, &self.root, &self.attribute)
+    }
+
     /// Returns a call whose time is up as soon as the group no longer asks `member` for this job.
     pub(super) fn until_withdrawn(&self, call: &Call, member: &Name) -> Call {
+        let reader = call.unattended().within_store();
         let machine = call.machine.clone();
         let member = member.clone();
-        let Self { set, attribute, is_repair, .. } = self.clone();
-        // The user may have named a package that the document has never listed.
-        let was_listed = set.attributes.contains(&attribute);
+        let Self { set, attribute, is_repair, is_listed, .. } = self.clone();
 
         let is_wanted = move |group: Document| {
             let mut live = survey::live_sets(&group).filter(|live| live.nar == set.nar);
-            group.members().get(&member).is_some()
-                && (is_repair
-                    || live.any(|live| !was_listed || live.attributes.contains(&attribute)))
+            let builds = |live: &PackageSet| {
+                !is_listed
+                    || live.attributes == set.attributes
+                    || reader.may_be_built(live, &attribute).unwrap_or(true)
+            };
+            group.members().get(&member).is_some() && (is_repair || live.any(builds))
         };
         let is_withdrawn =
             move || machine.group().is_ok_and(|group| !group.is_some_and(&is_wanted));

@@ -1,26 +1,30 @@
 //! Asks the mirrors and the nodes for new versions of the group and for new votes, and reports who
 //! is silent.
 
+mod round;
+
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
-use attest::{agreement::Agreement, key::Doubt};
+use attest::{agreement::Agreement, briefing::Tail, key::Doubt};
 use mirror::{Address, Fault, LightFeeds, Mirrors, Wanted};
 use net::{control::NodeClient, driver::NodeStatus};
+use protocol::secret::Secret;
 use store::Store;
 use trust::group::{Chain, GroupError};
 
+use self::round::{Attempt, Round};
 use crate::{
     machine::{
-        Call, Error, Event, Reach, Result, Standing,
+        Call, Error, Event, Result, Standing,
         error::extra::ExtraError,
         group::{logins, nodes::NodesAsked, rival_versions, updates},
         notice::Notice,
         purpose::Feeds,
     },
-    supplier::{Explained, Mirrored, Supplier as _, Suppliers, on_thread},
+    supplier::{Explained, Mirrored, Suppliers, on_thread},
 };
 
 /// Minimum interval between two rounds of requests.
@@ -49,6 +53,8 @@ pub(crate) struct Contact {
     pub(super) nodes: NodesAsked,
     /// `false` if the group has only nodes.
     has_mirrors: bool,
+    /// `true` if the round has skipped old votes, so that it is no use to a call that needs them.
+    is_brief: bool,
 }
 
 impl Contact {
@@ -94,9 +100,9 @@ impl Call {
 
     /// Asks all mirrors and nodes for new versions and votes, unless this machine has just done so.
     pub fn ask_mirrors(&self, store: &Arc<Store>) -> Result<()> {
-        if lock(&self.request.contact)
-            .as_ref()
-            .is_some_and(|contact| contact.at.elapsed() < CONTACT_INTERVAL)
+        if let Some(contact) = self.last_contact()
+            && contact.at.elapsed() < CONTACT_INTERVAL
+            && (!contact.is_brief || self.is_brief()?)
         {
             return Ok(());
         }
@@ -144,62 +150,30 @@ impl Call {
 
     /// Returns a call that uses the sources of an unfinished round.
     fn with_contact(&self, contact: &Contact) -> Self {
-        self.with(|request| request.contact = Arc::new(Mutex::new(Some(contact.clone()))))
+        let contact = Contact { at: Instant::now(), ..contact.clone() };
+        self.with(|request| request.contact = Arc::new(Mutex::new(Some(contact))))
     }
 
     fn run_round(&self, store: &Arc<Store>, timeouts: Timeouts) -> Result<()> {
-        let mut temporary = None;
-        let mut replaced = None;
+        let mut round = Round { call: self.clone(), store, timeouts, temporary_node: None };
+        let before = self.machine.group()?;
         let mut contact = loop {
-            let group = self.machine.group_file().read()?;
-            let typed = match (&self.request.author, &group) {
-                (Some(author), _) => Some(author.address.clone()),
-                (None, Some(group)) => group.address.as_ref().and_then(|text| text.parse().ok()),
-                (None, None) => return Ok(()),
-            };
-            let chain = group.as_ref().map(|group| &group.chain);
-            let mut contact = self.new_contact(typed, chain, timeouts)?;
-            let Some(mirrors) = contact.mirrors.clone() else { break contact };
-            // During a split, a machine takes only the version that ends it.
-            let is_split = rival_versions::find(&self.machine)?.is_some();
-            // The node connects while the mirrors answer.
-            let (node, local) =
-                self.connect(store, if chain.is_some() { Reach::Peers } else { Reach::Offline })?;
-            temporary = temporary.or(local);
-            let longer = self.read_mirrors(store, mirrors, chain.filter(|_| !is_split).cloned())?;
-            let Some(group) = group else { break contact };
-            self.machine.mark_privacy(&group, Some(&lock(&contact.faults)))?;
-            let mut chain = longer.unwrap_or_else(|| group.chain.clone());
-            if let Some(node) = &node {
-                contact.nodes = self.ask_nodes(node, contact.has_working_mirror())?;
-                if !is_split {
-                    self.advance_by_nodes(&mut chain, group.chain.current().terms().number, None)?;
-                }
+            match round.attempt()? {
+                Attempt::Done(contact) => break contact,
+                Attempt::Again => {}
+                Attempt::NoSource => return Ok(()),
             }
-
-            // A new version may have other members, mirrors and nodes.
-            if chain != group.chain {
-                self.machine.adopt(&chain)?;
-            } else {
-                // The acknowledgements that reveal another branch may be only in the excerpts.
-                contact.light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
-                if !self.with_contact(&contact).compare_branches(store, &chain)? {
-                    rival_versions::check(&self.machine).inspect_err(|_| self.forget_mirrors())?;
-                    self.confirm_feed(&contact, self.running_status()?.as_ref())?;
-                    break contact;
-                }
-            }
-            replaced.get_or_insert_with(|| group.chain.current().clone());
         };
         if contact.light.is_none() {
             contact.light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
         }
         *lock(&self.request.contact) = Some(Contact { at: Instant::now(), ..contact });
+
         if let Some(standing) = self.record_news(store)? {
             self.machine.notify(Event::Standing(&standing));
             // This comes last, because the sets are downloaded from the sources of this round.
-            if let Some(replaced) = &replaced {
-                updates::tell(self, Some(replaced), &standing.document)?;
+            if let Some(replaced) = before.filter(|before| before.id() != standing.document.id()) {
+                updates::tell(self, Some(&replaced), &standing.document)?;
             }
         }
         Ok(())
@@ -218,26 +192,27 @@ impl Call {
         Ok(Some(standing))
     }
 
-    /// Stores the mirrors' votes. Returns the chain with their later versions, if there are any.
+    /// Stores the mirrors' votes, and returns what else they have.
     fn read_mirrors(
         &self,
         store: &Arc<Store>,
         mirrors: Arc<Mirrors>,
         chain: Option<Chain>,
-    ) -> Result<Option<Chain>> {
+    ) -> Result<MirrorNews> {
+        let is_brief = self.is_brief()?;
         let supplier = self.mirrored(store, mirrors.clone())?;
         let former = chain.as_ref().map(|chain| self.former_feeds(&supplier, chain)).transpose()?;
         let versions = on_thread(move || chain.map_or(Ok(None), |chain| advance(&mirrors, chain)));
         let (versions, votes) =
-            self.block_on(futures::future::join(versions, supplier.statements()))?;
+            self.block_on(futures::future::join(versions, supplier.update(is_brief)))?;
         if let Some(both) = supplier.mirrors.split() {
             rival_versions::remember(&self.machine, both)?;
         }
-        votes?;
+        let mut tails = votes?;
         if let Some(former) = former.filter(|former| !former.wanted.keys.is_empty()) {
-            self.block_on(former.statements())??;
+            tails.extend(self.block_on(former.update(is_brief))??);
         }
-        versions
+        Ok(MirrorNews { longer: versions?, tails })
     }
 
     /// Returns the supplier of former members' feeds. They are read whole, because a claim that an
@@ -303,11 +278,35 @@ impl Call {
         Ok(self.new_contact(typed, chain, Timeouts::Short)?.mirrors)
     }
 
+    /// Returns the mirror of a link. A node's web server wants the secret of its private group.
+    pub(super) fn mirror_of_link(
+        &self,
+        address: Address,
+        secret: Option<Secret>,
+    ) -> Result<Option<Arc<Mirrors>>> {
+        Ok(self.contact_with_secret(Some(address), None, secret, Timeouts::Short)?.mirrors)
+    }
+
     /// Prepares a round of requests. `typed` is the address in a link, beside the mirrors in `chain`.
     fn new_contact(
         &self,
         typed: Option<Address>,
         chain: Option<&Chain>,
+        timeouts: Timeouts,
+    ) -> Result<Contact> {
+        self.contact_with_secret(
+            typed,
+            chain,
+            chain.and_then(|chain| chain.current().secret()),
+            timeouts,
+        )
+    }
+
+    fn contact_with_secret(
+        &self,
+        typed: Option<Address>,
+        chain: Option<&Chain>,
+        secret: Option<Secret>,
         timeouts: Timeouts,
     ) -> Result<Contact> {
         let config = self.machine.config()?.fetch;
@@ -325,7 +324,13 @@ impl Call {
         let has_mirrors = typed.is_some() || !listed.is_empty();
         let is_online = !self.request.offline && !config.offline;
         let logins = is_online.then(|| logins::read(&self.machine)).transpose()?;
-        let mirrors = logins.map(|logins| {
+        let mirrors = logins.map(|mut logins| {
+            // The mirror of an author is no reader of the group.
+            let own =
+                typed.iter().filter(|_| self.request.author.is_none()).map(ToString::to_string);
+            for address in own.chain(listed.iter().cloned()) {
+                secret.inspect(|secret| logins.add_for_group(&address, &secret.login()));
+            }
             Mirrors::new(&config, typed, listed, report)
                 .with(&logins, self.request.mirror_copy.as_deref(), timeouts == Timeouts::Long)
                 .into()
@@ -338,6 +343,7 @@ impl Call {
             light: None,
             nodes: NodesAsked::default(),
             has_mirrors,
+            is_brief: self.is_brief()?,
         })
     }
 
@@ -361,6 +367,14 @@ impl Call {
             wanted: Wanted { keys, group, is_light },
         })
     }
+}
+
+/// The news of the mirrors, beside the statements that have entered the store.
+struct MirrorNews {
+    /// The chain with their later versions, if there are any.
+    longer: Option<Chain>,
+    /// The ends of the feeds that were skipped.
+    tails: Vec<Tail>,
 }
 
 /// Returns the chain with all later versions that the mirrors have, if there are any.

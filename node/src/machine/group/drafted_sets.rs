@@ -1,5 +1,7 @@
 //! Chooses the package sets of a draft, and the packages in them that the members build.
 
+use std::collections::BTreeSet;
+
 use eval::Mode;
 use local::tree::{Packed, Tree};
 use store::Assembly;
@@ -19,6 +21,29 @@ const HIDDEN_PACKAGES: &str = "hiddenPackages";
 impl Call {
     /// Replaces the sets in `terms`. Users keep the current set until the delay of a new one is over.
     pub(super) fn change_packages(
+        &self,
+        terms: &mut Terms,
+        current: Option<&Document>,
+        changes: &Changes,
+        has_results: bool,
+    ) -> Result<()> {
+        self.replace_sets(terms, current, changes)?;
+
+        for set in &mut terms.packages {
+            *set = match set.catalogue() {
+                None if has_results => {
+                    let tree = self.tree_from_peers(set.archive())?;
+                    set.with_catalogue(self.make_catalogue(&tree, &set.attributes)?)
+                }
+                Some(_) if !has_results => self.with_list(set)?,
+                _ => continue,
+            };
+        }
+        Ok(())
+    }
+
+    /// A new set gets a list of its attributes, whatever the format.
+    fn replace_sets(
         &self,
         terms: &mut Terms,
         current: Option<&Document>,
@@ -51,14 +76,23 @@ impl Call {
 
     /// Returns the packages of `new` that the members have built so far, or all if they built all.
     fn kept_attributes(&self, last: &PackageSet, new: &Tree) -> Result<Vec<String>> {
+        let last = self.with_list(last)?;
+        let before = BTreeSet::from_iter(&last.attributes);
         // A set that is lost or broken must still be replaceable.
         let all = self.tree_from_peers(last.archive()).and_then(|tree| self.attributes(&tree, &[]));
-        if all.is_ok_and(|attributes| attributes == last.attributes) {
+        if all.is_ok_and(|attributes| BTreeSet::from_iter(&attributes) == before) {
             return self.attributes(new, &[]);
         }
+
+        // One evaluation finds nearly all of them.
+        let visible = BTreeSet::from_iter(self.attributes(new, &[]).unwrap_or_default());
         let mut kept = Vec::new();
-        for attribute in last.attributes.chunks(1) {
-            match self.attributes(new, attribute) {
+        for attribute in &last.attributes {
+            if visible.contains(attribute) {
+                kept.push(attribute.clone());
+                continue;
+            }
+            match self.attributes(new, std::slice::from_ref(attribute)) {
                 Err(error) if error.is_missing() => {}
                 found => kept.extend(found?),
             }

@@ -17,6 +17,7 @@ use crate::machine::{
     error::extra::ExtraError,
     group::{logins, rival_versions},
     notice::Notice,
+    results::shelf::Shelf,
 };
 
 /// Time after which a new version expires.
@@ -62,6 +63,10 @@ pub struct Additions {
     pub is_secret_new: bool,
     /// `true` if the delay also applies to a set that is already waiting.
     pub is_delay_new: bool,
+    /// `true` for format 3, in which the members sign their results. The default keeps the format.
+    pub has_results: Option<bool>,
+    /// Further mirrors that are the web servers of nodes. Those of a private group demand its secret.
+    pub served: Vec<Address>,
 }
 
 #[doc(hidden)]
@@ -75,7 +80,14 @@ impl Machine {
             && current.terms().packages.iter().all(|set| set.nar != nar)
             && current.secret() == draft.secret();
         if is_offered {
-            self.offer_archives(&*self.store()?, [nar])?;
+            let store = self.store()?;
+            let mut pages = Vec::new();
+            if let Some(catalogue) = draft.packages(u64::MAX).catalogue() {
+                pages = Shelf::new(&Call::new(self.clone()).offline(), &store)
+                    .catalogue(catalogue.page())?
+                    .pages;
+            }
+            self.offer_archives(&store, pages.iter().map(|page| page.nar).chain([nar]))?;
         }
         Ok(is_offered)
     }
@@ -110,7 +122,10 @@ impl Call {
             return Err(MemberError::NoMembers.into());
         }
         add_missing(&mut terms.admins, changes.admins.iter().copied());
-        add_missing(&mut terms.mirrors, changes.mirrors.iter().map(ToString::to_string));
+        add_missing(
+            &mut terms.mirrors,
+            changes.mirrors.iter().chain(&additions.served).map(ToString::to_string),
+        );
         if terms.admins.len() != admins {
             terms.threshold = terms.admins.len() / 2 + 1;
         }
@@ -138,7 +153,9 @@ impl Call {
         terms.roster = serde_json::from_str(&members.to_json()).map_err(GroupError::Json)?;
         terms.name = changes.name.clone().unwrap_or(terms.name);
         terms.expires = attest::now() + LIFE.as_secs();
-        self.change_packages(&mut terms, current.as_ref(), changes)?;
+        let has_results =
+            additions.has_results.unwrap_or(current.as_ref().is_some_and(Document::has_results));
+        self.change_packages(&mut terms, current.as_ref(), changes, has_results)?;
         match &mut terms.packages[..] {
             _ if !additions.is_delay_new => {}
             [_, waiting] => waiting.from = attest::now().saturating_add(changes.delay.as_secs()),
@@ -146,7 +163,7 @@ impl Call {
             [due] if changes.delay.is_zero() => due.from = attest::now(),
             _ => self.machine.tell(Notice::UselessDelay),
         }
-        let document = self.machine.seal(&terms, current.as_ref(), additions.is_secret_new)?;
+        let document = self.machine.seal(&terms, current.as_ref(), additions)?;
         if changes.packages.is_some() || current.is_none() {
             let store = self.machine.store()?;
             let nar = document.packages(u64::MAX).nar;
@@ -179,10 +196,25 @@ impl Call {
         Ok(current)
     }
 
+    /// A catalogue or a set that cannot be read is not checked. The review warns of that.
+    fn check_new_catalogues(&self, previous: Option<&Document>, draft: &Document) -> Result<()> {
+        let known = Vec::from_iter(previous.iter().flat_map(|version| &version.terms().packages));
+        for set in &draft.terms().packages {
+            if known.iter().all(|old| (old.nar, old.catalogue()) != (set.nar, set.catalogue()))
+                && let Err(Error::Io(error)) = self.check_catalogue(set)
+                && matches!(ExtraError::inside(&error), Some(ExtraError::FalseCatalogue(_)))
+            {
+                return Err(Error::Io(error));
+            }
+        }
+        Ok(())
+    }
+
     pub fn sign_group(&self, draft: &mut Document) -> Result<()> {
         draft.check_expiry(attest::now())?;
         let previous = self.predecessor(draft)?;
         previous.iter().try_for_each(|previous| self.check_caught_up(previous))?;
+        self.check_new_catalogues(previous.as_ref(), draft)?;
         let versions = Vec::from_iter(previous.iter().chain([&*draft]));
         let keys = self.machine.keys_among_admins(&versions)?.into_iter();
         let keys = keys.map(|key| self.machine.unlock_admin(key)).collect::<Result<Vec<_>>>()?;
@@ -201,7 +233,7 @@ impl Machine {
         &self,
         terms: &Terms,
         current: Option<&Document>,
-        is_secret_new: bool,
+        additions: &Additions,
     ) -> Result<Document> {
         if terms.mirrors.is_empty() && terms.peers.is_empty() {
             return Err(ExtraError::NoSource.into());
@@ -214,12 +246,18 @@ impl Machine {
         let mut secret = current.and_then(Document::secret);
         let is_private = Audience::read(self.home()) != Audience::Everyone;
         let loses_login = is_private && secret.is_none() && terms.mirrors.is_empty();
-        if is_secret_new || loses_login {
+        if additions.is_secret_new || loses_login {
             getrandom::fill(&mut secret.insert(Secret([0; 32])).0).map_err(KeyFileError::Random)?;
         }
         for mirror in terms.mirrors.iter().filter(|_| is_private || secret.is_some()) {
             match secret {
                 _ if logins::covers(self, mirror)? => {}
+                Some(_) if additions.served.iter().any(|served| served.to_string() == *mirror) => {}
+                // An earlier version has already entrusted the secret to this mirror.
+                Some(_)
+                    if current.is_some_and(|current| {
+                        current.secret().is_some() && current.terms().mirrors.contains(mirror)
+                    }) => {}
                 Some(_) => return Err(ExtraError::OpenMirror(mirror.clone()).into()),
                 // This is how a group that only its logins protect becomes public.
                 None => self.tell(Notice::OpenMirror(mirror)),

@@ -3,11 +3,13 @@
 //!
 //! * [`Follower`] adopts the group's versions.
 //! * `working.rs` builds the group's packages, if the machine is a member.
+//! * `reporting.rs` signs a member's results, and checks those of the others.
 //! * `keeping.rs` downloads the accepted archives, and evicts old ones.
 //! * `lookout.rs` notices disagreements.
 
 mod keeping;
 mod lookout;
+mod reporting;
 mod working;
 
 use std::{
@@ -25,6 +27,7 @@ use trust::group::Document;
 pub use self::{
     keeping::{Keeper, Kept, owed_archives},
     lookout::Lookout,
+    reporting::{Reported, Reporter},
     working::{Worked, Worker},
 };
 use crate::machine::{

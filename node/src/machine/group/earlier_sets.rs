@@ -49,7 +49,7 @@ pub(crate) struct DeliveredSets<'c> {
 
 impl Call {
     /// Returns the delivered sets that this machine knows without asking anyone.
-    pub(super) fn known_sets(&self) -> Result<Vec<PackageSet>> {
+    pub(crate) fn known_sets(&self) -> Result<Vec<PackageSet>> {
         let mut sets = DeliveredSets { downloads_left: 0, ..DeliveredSets::new(self)? };
         std::iter::from_fn(|| sets.next_set().transpose()).collect()
     }
@@ -131,7 +131,8 @@ impl<'c> DeliveredSets<'c> {
         let sources = match &mut self.sources {
             Some(sources) => sources,
             none => {
-                self.temporary_node = self.call.node(&self.call.machine.store()?, Reach::Peers)?.1;
+                self.temporary_node =
+                    self.call.for_results().node(&self.call.machine.store()?, Reach::Peers)?.1;
                 none.insert(Sources::new(self.call)?)
             }
         };

@@ -11,11 +11,16 @@ use protocol::{
     output::Outputs,
     statement::{Body, Signed},
 };
+use serde_json::json;
 use store::Store;
-use trust::group::Document;
+use trust::{
+    group::Document,
+    results::{Encoded, table},
+};
 
 use crate::machine::{
     Call, Error, Result,
+    results::{catalogues::is_within, reports::Reports},
     votes::{lineage::Lineage, listings},
 };
 
@@ -43,7 +48,14 @@ impl EnvelopePush<'_> {
         }
         let reader = self.call.unattended().within_store().as_member(self.member, None, None);
         let trust = reader.judgement(self.store, None)?;
-        for listing in self.group.terms().packages.iter().rev().flat_map(listings::in_set) {
+        let sets = self.group.terms().packages.iter().rev().map(|set| self.call.with_list(set));
+        let mut listed =
+            Vec::from_iter(sets.collect::<Result<Vec<_>>>()?.iter().flat_map(listings::in_set));
+        // The member's entries tell which packages have the new votes, so that no other is evaluated.
+        let named = self.names_of(&votes)?;
+        listed.sort_by_key(|listing| !named.iter().any(|name| is_within(name, &listing.name)));
+
+        for listing in listed {
             let package = match listings::judge(&reader, &trust, &listing) {
                 Ok(Some(package)) => package,
                 Err(Error::Interrupted) => return Err(Error::Interrupted),
@@ -71,6 +83,24 @@ impl EnvelopePush<'_> {
                 .put(self.search_key(action).as_bytes(), &attest::now().to_le_bytes());
         }
         Ok(())
+    }
+
+    fn names_of(&self, votes: &BTreeMap<ActionId, Signed>) -> Result<Vec<String>> {
+        let reports = Reports::new(&self.call.within_store().onlooker(self.group), self.store)?;
+        let wanted = Vec::from_iter(votes.values().map(|vote| json!(Encoded::from(vote))));
+        let mut names = Vec::new();
+        for set in &self.group.terms().packages {
+            for own in reports.tables(&set.nar).filter(|table| table.key == self.key.attester()) {
+                let entries =
+                    table::read(&|pages| reports.shelf.load(pages), own.first).entries.into_iter();
+                names.extend(
+                    entries
+                        .filter(|(_, entry)| wanted.contains(&entry["vote"]))
+                        .map(|(name, _)| name),
+                );
+            }
+        }
+        Ok(names)
     }
 
     fn was_searched(&self, action: &ActionId) -> bool {

@@ -12,6 +12,7 @@ use attest::{
 use local::tree::Tree;
 use mirror::{Address, Link, invitation::Invitation};
 use net::control::NodeClient;
+use protocol::id::NarHash;
 use store::{LookupError, stock::Stock};
 use trust::{
     group::{Chain, Document, GroupError, PackageSet},
@@ -207,7 +208,7 @@ impl Call {
         }
         store::shared::share_again(self.machine.home(), &first).map_err(LookupError::from)?;
         self.forget_mirrors();
-        self.ask_mirrors(&store)
+        self.for_results().ask_mirrors(&store)
     }
 
     /// Leaves the group, even if its file is damaged. Installed programs and statements stay.
@@ -221,6 +222,7 @@ impl Call {
         local::cache::remove(&rival_versions::proofs(&self.machine).0)?;
         local::cache::remove(&AdmissionFile::new(self.machine.home()).0.0)?;
         local::cache::remove(Stock::new(self.machine.home()).path())?;
+        local::cache::remove(&attest::briefing::directory(self.machine.home()))?;
         if self.machine.group_file().path().exists() {
             local::cache::remove(&net::book::file(self.machine.home()).0)?;
         }
@@ -265,6 +267,20 @@ impl Call {
         let tree: Tree =
             self.tree_from_peers(set.archive()).map_err(|error| MemberError::Set(error.into()))?;
         Ok(release::request(&tree, "", eval::Mode::List)?.root)
+    }
+
+    /// Returns the directory that [`Call::set_directory`] would return, without downloading the set.
+    pub(crate) fn set_place(&self, nar: &NarHash) -> PathBuf {
+        self.machine.cache().trees().join(nar.to_hex()).join(release::PROJECT)
+    }
+
+    /// Returns the set of the group whose project directory is `root`, even if that does not exist yet.
+    pub(crate) fn set_at(&self, root: &Path) -> Result<Option<PackageSet>> {
+        let Some(group) = self.machine.group()?.filter(|_| self.machine.is_set(root)) else {
+            return Ok(None);
+        };
+        let mut sets = self.known_sets()?.into_iter().chain(group.terms().packages.iter().cloned());
+        Ok(sets.find(|set| self.set_place(&set.nar) == root))
     }
 
     /// Returns `true` if `root` is a set of a group, and the request leaves the policy as it is.

@@ -40,9 +40,9 @@ impl Call {
         else {
             return Ok(current.into());
         };
-        let is_listed =
-            group.packages(attest::now()).attributes.iter().any(|name| name == attribute);
-        if !is_listed || group.terms().number == 1 {
+        if group.terms().number == 1
+            || !self.may_be_built(group.packages(attest::now()), attribute)?
+        {
             return Ok(current.into());
         }
 
@@ -78,9 +78,9 @@ impl Call {
         let mut skipped = Vec::from_iter(delivered.next_set()?);
         let root = loop {
             let next = delivered.next_set()?.filter(|_| skipped.len() <= SETS_BEHIND_MAX);
-            let Some(set) = next.filter(|set| set.attributes.iter().any(|name| name == attribute))
-            else {
-                return Ok(None);
+            let set = match next {
+                Some(set) if self.may_be_built(&set, attribute)? => set,
+                _ => return Ok(None),
             };
             let root = match self.set_directory(&set) {
                 Err(Error::Member(MemberError::Set(_))) => return Ok(None),

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use attest::judgement::Excerpts as _;
 use mirror::{LightFeeds, Mirrors};
+use protocol::key::AttesterKey;
 use store::Store;
 
-use crate::machine::{Call, Event, MemberError, Result, notice::Notice, purpose::Feeds};
+use crate::machine::{
+    Call, Event, MemberError, Result, notice::Notice, purpose::Feeds, results::briefings::Gaps,
+};
 
 impl Call {
     /// Returns a call that downloads even long feeds completely, to audit or to relay them.
@@ -14,17 +16,14 @@ impl Call {
     pub fn with_whole_feeds(&self) -> Self {
         self.with(|request| {
             request.feeds = Feeds::Whole;
+            request.is_for_results = false;
             request.contact = Arc::default();
         })
     }
 
     /// Replaces all excerpts with whole feeds, for an operation that searches the store's statements.
     pub fn require_whole_feeds(&self, store: &Arc<Store>) -> Result<()> {
-        let partial = || -> Result<_> {
-            Ok(self
-                .light_feeds(store)?
-                .and_then(|light| light.feeds().first().map(|(head, _)| head.attester())))
-        };
+        let partial = || self.partial_feed(store);
         if partial()?.is_none() {
             return Ok(());
         }
@@ -32,6 +31,12 @@ impl Call {
         whole.ask_mirrors(store)?;
         self.take_contact_from(&whole);
         partial()?.map_or(Ok(()), |key| Err(MemberError::PartialFeed(key).into()))
+    }
+
+    /// Returns a key of whose feed the store lacks some known entries.
+    pub(crate) fn partial_feed(&self, store: &Store) -> Result<Option<AttesterKey>> {
+        let excerpts = self.excerpts(store, Gaps::Doubted)?;
+        Ok(excerpts.and_then(|excerpts| Some(excerpts.feeds().first()?.0.attester())))
     }
 
     /// Returns the excerpts that go beyond the feeds in the store.
@@ -42,7 +47,7 @@ impl Call {
         }
     }
 
-    pub(super) fn load_light_feeds(
+    pub(crate) fn load_light_feeds(
         &self,
         store: &Store,
         mirrors: Option<Arc<Mirrors>>,

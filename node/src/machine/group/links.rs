@@ -84,7 +84,8 @@ impl Call {
             return Err(MemberError::Offline.into());
         }
         let needs_node = !link.nodes.is_empty() && machine.client().is_none();
-        let _temporary = needs_node.then(|| machine.start_node(&machine.store()?)).transpose()?;
+        let _temporary =
+            needs_node.then(|| machine.start_node(&machine.store()?, true)).transpose()?;
         let Opened { document, mirror } = self.block_on(open(self, link))??;
         self.plan_join_by(document, mirror.or(link.mirrors.first().cloned()), Some(link))
     }
@@ -119,7 +120,7 @@ async fn open(call: &Call, link: &Invitation) -> Result<Opened> {
 }
 
 async fn from_mirror(call: &Call, address: &Address, link: &Invitation) -> Result<Opened> {
-    let mirrors = call.mirrors_of(Some(address.clone()), None)?.ok_or(MemberError::Offline)?;
+    let mirrors = call.mirror_of_link(address.clone(), link.secret)?.ok_or(MemberError::Offline)?;
     let single = Link { address: address.clone(), version: link.version };
     let document = on_thread(move || mirrors.pinned(&single)).await?;
     Ok(Opened { document, mirror: Some(address.clone()) })

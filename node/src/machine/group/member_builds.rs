@@ -1,7 +1,11 @@
 //! Builds a group's packages for one member. Only that member's own votes replace an execution, so
 //! a job can continue in an empty store, and never copies another member's result.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use eval::{Mode, Root};
 use exec::BuildError;
@@ -26,6 +30,7 @@ use crate::machine::{
     },
     notice::Notice,
     purpose::Purpose,
+    results::signing,
 };
 use crate::realise::RealiseError;
 
@@ -96,17 +101,28 @@ impl Call {
             builder.request.purpose = Purpose::BuildForKeyFile;
         }
         let key = format!("group build {:?} {member}", self.machine.home());
-        if self.machine.cache().get(key.as_bytes()) == Some(builder.progress(&store, &all)?) {
-            return Ok(GroupBuild {
-                done: all.into_iter().map(|job| job.attribute).collect(),
-                ..GroupBuild::default()
-            });
+        let has_lost_entries = std::fs::remove_file(signing::loss_mark(store.home())).is_ok();
+        let mut result = GroupBuild::default();
+        if !has_lost_entries
+            && self.machine.cache().get(key.as_bytes()) == Some(builder.progress(&store, &all)?)
+        {
+            result.done.extend(all.iter().map(|job| job.attribute.clone()));
+        } else {
+            result = builder.build_each(&store, agenda, publish)?;
         }
-        let mut result = builder.build_each(&store, agenda, publish)?;
+
+        // The builds have reported a key that cannot sign, and a push or a node signs the report later.
+        if Some(member) == own
+            && let Err(error) = self.report_results(&store, || self.machine.unlocked_key())
+        {
+            debug!(%error, "cannot sign the results");
+        }
         if result.done.len() == all.len() {
             self.machine.cache().put(key.as_bytes(), &builder.progress(&store, &all)?);
         }
-        let position = |attribute: &String| all.iter().position(|job| job.attribute == *attribute);
+        let positions =
+            BTreeMap::from_iter(all.iter().enumerate().rev().map(|(at, job)| (&job.attribute, at)));
+        let position = |attribute: &String| positions.get(attribute).copied();
         result.done.sort_by_key(position);
         result.left.sort_by_key(position);
         result.failed.sort_by_key(|(attribute, _)| position(attribute));
@@ -161,10 +177,13 @@ impl Call {
         // A job with a key file begins with an empty store, and its mirror keeps the archives.
         let keeps = self.request.purpose != Purpose::BuildForKeyFile;
         if keeps {
-            for job in agenda.take_finished(self, store)?.jobs {
-                collector.build_job(store, &job)?;
-                result.done.push(job.attribute);
+            let finished = agenda.take_finished(self, store)?;
+            for job in &finished.unsigned {
+                collector.build_job(store, job)?;
             }
+            result.done.extend(
+                finished.signed.into_iter().chain(finished.unsigned).map(|job| job.attribute),
+            );
         }
 
         let mut last_duty = Duty::Share;
@@ -229,7 +248,7 @@ impl Call {
                 debug!(%error, "cannot sign a failure");
             }
         }
-        built
+        built.and_then(|()| job.note(self, store))
     }
 
     fn build_missing(&self, store: &Arc<Store>, job: &Job) -> Result<()> {

@@ -9,17 +9,21 @@ use std::{
 use attest::{
     agreement::Agreement, audience::Audience, judgement::TrustState, key::KeyFile, ties::Ties,
 };
-use mirror::{Destination, PushError, diskless, hosting, push};
-use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name};
+use mirror::{Destination, PushError, diskless, hosting, pages::PagePush, push};
+use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name, output::Output};
 use store::Store;
 use trust::{
-    group::{Chain, Document},
+    group::{Chain, Document, PackageSet},
+    results::page::NewPages,
     roster::SELF,
 };
 
 use crate::machine::{
-    Call, Machine, MemberError, Reach, Result, error::extra::ExtraError,
-    group::envelopes::EnvelopePush, purpose::Feeds,
+    Call, Machine, MemberError, Reach, Result,
+    error::extra::ExtraError,
+    group::{envelopes::EnvelopePush, logins},
+    purpose::Feeds,
+    results::reports::Reports,
 };
 
 /// Maximum size of another member's feed at a builder's home. A forge refuses a whole commit for one
@@ -46,6 +50,21 @@ pub struct Pushed {
     pub group: Option<Document>,
     /// The released packages of this machine, each with the key that has signed it.
     pub releases: Vec<(AttesterKey, Name)>,
+}
+
+/// The pages that lead to all others.
+#[derive(Default)]
+struct FirstPages {
+    catalogues: BTreeSet<Output>,
+    reports: Vec<Output>,
+}
+
+impl FirstPages {
+    fn write(&self, to: &Destination, store: &Store) -> Result<(), PushError> {
+        let push = PagePush { to, store, unstored: &NewPages::default() };
+        self.catalogues.iter().try_for_each(|first| push.table(*first))?;
+        self.reports.iter().try_for_each(|report| push.report(*report))
+    }
 }
 
 /// Like [`Call::push`]. With `splits`, a large archive becomes several files.
@@ -132,6 +151,7 @@ impl Call {
         if let Some(key) = builder.as_ref().map(KeyFile::attester) {
             self.machine.sign_as(&store, group.as_ref(), key)?;
             keys.remove(&key);
+            self.warn_of_false_entries(&store, &[key])?;
         } else {
             keys.extend(self.sign_own(&store, &to, &mut signer)?);
         }
@@ -143,11 +163,13 @@ impl Call {
         );
         let releases = if builder.is_none() { self.own_releases(&trust)? } else { Vec::new() };
         let nars = self.archives(&store, archives, group.as_ref())?;
+        let pages =
+            self.first_pages(&store, group.as_ref().filter(|_| archives != Archives::None))?;
         let bytes_max = if builder.is_some() { COPIED_BYTES_MAX } else { usize::MAX };
         // The destination may be a mirror from the time when the group was public.
         if let Some(current) = chain.map(Chain::current)
             && !is_public()
-            && (current.terms().mirrors.is_empty()
+            && (!self.machine.has_guarded_mirror(current)?
                 || public_version.is_some_and(|old| old != *current))
         {
             return Err(ExtraError::PushMayLeak.into());
@@ -157,23 +179,49 @@ impl Call {
             None => group.as_ref()?.member(&own).cloned(),
         });
         let news = chain.map_or(Ok(Vec::new()), |chain| self.machine.builder_statements(chain))?;
-        let handles = (to.clone(), store.clone());
+        let has_results = group.as_ref().is_some_and(Document::has_results);
+        let home_key = builder.clone();
+        let handles = (to.clone(), store.clone(), self.machine.cache().clone());
         let write = move || -> Result<Pushed, PushError> {
-            let (to, store) = handles;
+            let (to, store, cache) = handles;
             let archives =
                 mirror::push::archives_or_parts(&to, &store, &Vec::from_iter(nars), splits)?;
+            pages.write(&to, &store)?;
             hosting::protect_from_git(&to)?;
             membership.iter().try_for_each(|membership| push::documents(&to, &membership.chain))?;
             let signed = builder.map(|key| diskless::sign_with(&to, &store, &key, &news));
             let (signed, ends) = signed.transpose()?.unwrap_or_default();
-            push::feeds(&to, &store, keys, ends, bytes_max)?;
+            if has_results {
+                push::feeds_in_segments(&to, &store, &cache, keys, ends)?;
+            } else {
+                push::feeds(&to, &store, keys, ends, bytes_max)?;
+            }
             Ok(Pushed { archives, signed, group, releases })
         };
         let pushed = self.block_on_thread(write)??;
+
+        if let Some(key) = home_key {
+            self.sign_results_at_home(&store, &to, key)?;
+        }
         if let (Some(group), Some(member), Some(key)) = (&pushed.group, &member, &signer) {
             EnvelopePush { call: self, store: &store, to: &to, group, member, key }.run()?;
         }
         Ok(pushed)
+    }
+
+    /// Returns the catalogues and the reports of a group. Downloads those that are current.
+    fn first_pages(&self, store: &Arc<Store>, group: Option<&Document>) -> Result<FirstPages> {
+        let mut pages = FirstPages::default();
+        let Some(group) = group.filter(|group| group.has_results()) else { return Ok(pages) };
+        let reports = Reports::new(&self.onlooker(group), store)?;
+
+        for catalogue in group.terms().packages.iter().filter_map(PackageSet::catalogue) {
+            reports.shelf.catalogue(catalogue.page())?;
+        }
+        let sets = self.known_sets()?.into_iter().chain(group.terms().packages.clone());
+        pages.catalogues.extend(sets.filter_map(|set| Some(set.catalogue()?.page())));
+        pages.reports.extend(reports.signatures.iter().filter_map(|signature| signature.page));
+        Ok(pages)
     }
 
     /// Returns the keys of the members, and of the former ones whose feeds users may need.
@@ -264,18 +312,26 @@ impl Call {
         }
         // The owner of a void key must still be able to publish its revocation.
         if attest::invalidation_of_next(store, &key)?.is_none() {
-            push::check_own(to, store, key)?;
+            if self.machine.group()?.is_some_and(|group| group.has_results()) {
+                push::check_own_segments(to, store, key)?;
+            } else {
+                push::check_own(to, store, key)?;
+            }
             let attester =
                 self.attester(unlocked.insert(self.machine.unlocked_key()?).clone(), Reach::Peers);
             for body in self.machine.owed_statements(store)? {
                 attester.append(store, body)?;
             }
             let signing = store.lock_signing().map_err(store::LookupError::from)?;
-            let feed = store.statements(&key, 0).collect::<Result<Vec<_>, _>>()?;
-            if let Some(checkpoint) = mirror::index::checkpoint(&feed) {
+            if let Some(checkpoint) =
+                mirror::index::stored_checkpoint(store, self.machine.cache(), &key)?
+            {
                 attester.append(store, checkpoint)?;
             }
             drop(signing);
+            if is_member {
+                self.report_results(store, || Ok(attester.key.clone()))?;
+            }
             attester.sign_head(store)?;
         }
         Ok(own)
@@ -283,6 +339,16 @@ impl Call {
 }
 
 impl Machine {
+    /// Returns `false` if a private group has no mirror, or only the web servers of its nodes.
+    fn has_guarded_mirror(&self, group: &Document) -> Result<bool> {
+        for mirror in &group.terms().mirrors {
+            if group.secret().is_none() || logins::covers(self, mirror)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     pub(super) fn destination(&self, store: &Store, place: &Path) -> Result<Destination> {
         Ok(Destination::open(place, store, &self.config()?.fetch)?)
     }

@@ -15,6 +15,7 @@ use local::tree::Tree;
 use protocol::{
     id::{ActionId, NarHash, bare},
     name::Name,
+    output::Output,
     statement::{Body, Signed},
 };
 use store::{
@@ -23,20 +24,22 @@ use store::{
 };
 use tracing::{debug, warn};
 use trust::{
-    group::{Document, PackageSet},
+    group::{Document, PackageSet, catalogue::Offer},
     policy::Policy,
     resolve::{NodeState, OutputSource, Resolution},
 };
 
-use super::upkeep::{Age, Package, Set, Stored};
+use super::{
+    tables::{Memory, Signed as Tabled, Tables},
+    upkeep::{Age, Package, Set, Stored},
+};
 use crate::lag::SETS_BEHIND_MAX;
 use crate::machine::{
-    Call, Error, Project, ProjectError, Result, project::read_outputs::ROUNDS_MAX,
+    Call, Error, Project, ProjectError, Result,
+    project::read_outputs::ROUNDS_MAX,
     release::publishing::add_tree,
+    results::{catalogues, signing::RECENT_SETS},
 };
-
-/// Number of replaced sets that count as recent.
-const RECENT_SETS: usize = 3;
 
 /// Times after which a package of a live set, or of another one, is evaluated and judged again.
 const LIVE_LIFETIME: Duration = Duration::from_hours(1);
@@ -66,7 +69,31 @@ pub(super) struct Examined {
 
 /// The last examinations, by their set and their attribute.
 #[derive(Default)]
-pub(super) struct Survey(BTreeMap<(NarHash, String), Examined>);
+pub(super) struct Survey {
+    examined: BTreeMap<(NarHash, String), Examined>,
+    tables: Memory,
+    /// `true` if some packages were not evaluated, for lack of time or because pages are on their way.
+    pub(super) is_partial: bool,
+    /// `true` if the time was the reason.
+    pub(super) has_more: bool,
+}
+
+/// The terms of a survey by a running node, which repeats it.
+pub(super) struct Haste {
+    /// The time after which no further package is evaluated, if its set has tables.
+    pub(super) end: Instant,
+    /// The archives whose download has failed. Any other missing page is expected soon.
+    pub(super) failed: BTreeSet<NarHash>,
+}
+
+/// One survey in progress.
+struct Surveyor<'s> {
+    examiner: &'s Examiner<'s>,
+    tables: Tables,
+    haste: Option<Haste>,
+    earlier: BTreeMap<(NarHash, String), Examined>,
+    survey: Survey,
+}
 
 /// Returns the current set, and the waiting one if there is one.
 pub(super) fn live_sets(group: &Document) -> impl Iterator<Item = &PackageSet> {
@@ -89,7 +116,7 @@ pub(super) fn stored(store: &Store, group: &Document) -> Result<Vec<Stored>, Loo
     // A lying quorum could name the hash of a private archive.
     let may_go = |nar| !fixed.contains(&nar) && store.is_shared_nar(&nar);
     let stored = archives.into_iter().map(|archive| Stored {
-        archive: protocol::output::Output { nar: archive.hash, size: archive.size },
+        archive: Output { nar: archive.hash, size: archive.size },
         role: roles.get(&archive.hash).copied().filter(|_| may_go(archive.hash)),
     });
     Ok(stored.collect())
@@ -102,34 +129,38 @@ impl Survey {
         call: &Call,
         store: &Arc<Store>,
         group: &Document,
+        haste: Option<Haste>,
     ) -> Result<Vec<Set>> {
         let examiner = Examiner::new(call, store, group)?;
-        let mut earlier = std::mem::take(self);
+        let mut surveyor = Surveyor::new(&examiner, std::mem::take(self), haste)?;
 
         let mut sets = Vec::new();
         for (set, age) in live_sets(group).zip([Age::Current, Age::Waiting]) {
-            sets.push(self.add(&examiner, &mut earlier, set, age)?);
+            sets.push(surveyor.add(set, age)?);
         }
+        sets.extend(surveyor.add_past(&sets[0], RECENT_SETS)?);
+        sets[0].pages.extend(surveyor.tables.report_pages());
 
-        sets.extend(self.add_past(&examiner, &mut earlier, &sets[0], RECENT_SETS)?);
+        *self = Self { tables: surveyor.tables.memory, ..surveyor.survey };
         Ok(sets)
+    }
+}
+
+impl<'s> Surveyor<'s> {
+    fn new(examiner: &'s Examiner<'s>, earlier: Survey, haste: Option<Haste>) -> Result<Self> {
+        let tables =
+            Tables::new(&examiner.onlooker, examiner.store, &examiner.group, earlier.tables)?;
+        Ok(Self { examiner, tables, haste, earlier: earlier.examined, survey: Survey::default() })
     }
 
     /// Returns the replaced sets, newest first. Beyond the `recent` first ones, only the packages
     /// that no later set has accepted are examined.
-    fn add_past(
-        &mut self,
-        examiner: &Examiner<'_>,
-        earlier: &mut Self,
-        current: &Set,
-        recent: usize,
-    ) -> Result<Vec<Set>> {
-        let group = &examiner.group;
-        let mut past = examiner.onlooker.known_sets()?;
+    fn add_past(&mut self, current: &Set, recent: usize) -> Result<Vec<Set>> {
+        let group = &self.examiner.group;
+        let mut past = self.examiner.onlooker.known_sets()?;
         past.retain(|set| live_sets(group).all(|live| live.nar != set.nar));
 
-        let mut behind =
-            BTreeSet::from_iter(group.packages(attest::now()).attributes.iter().cloned());
+        let mut behind = BTreeSet::from_iter(self.attributes(group.packages(attest::now())));
         for package in current.packages.iter().filter(|package| package.is_accepted) {
             behind.remove(&package.attribute);
         }
@@ -138,9 +169,19 @@ impl Survey {
         for (index, mut set) in past.into_iter().enumerate() {
             let age = if index < recent { Age::Recent } else { Age::Old };
             if age == Age::Old {
-                set.attributes.retain(|name| index < SETS_BEHIND_MAX && behind.contains(name));
+                // A server that has come later lacks the catalogue.
+                let listed = if set.catalogue().is_some() {
+                    behind.iter().cloned().collect()
+                } else {
+                    set.attributes
+                };
+                set.attributes = listed
+                    .into_iter()
+                    .filter(|name| index < SETS_BEHIND_MAX && behind.contains(name))
+                    .collect();
             }
-            let mut set = self.add(examiner, earlier, &set, age)?;
+
+            let mut set = self.add(&set, age)?;
             for package in set.packages.iter_mut().filter(|package| package.is_accepted) {
                 package.stands_in = behind.remove(&package.attribute);
             }
@@ -149,27 +190,80 @@ impl Survey {
         Ok(sets)
     }
 
-    fn add(
-        &mut self,
-        examiner: &Examiner<'_>,
-        earlier: &mut Self,
-        set: &PackageSet,
-        age: Age,
-    ) -> Result<Set> {
-        let lifetime = if age.is_live() { LIVE_LIFETIME } else { PAST_LIFETIME };
-        let mut packages = Vec::new();
-        if !set.attributes.is_empty() && examiner.has_set(set) {
-            for attribute in &set.attributes {
-                let key = (set.nar, attribute.clone());
-                let examined = match earlier.0.remove(&key) {
-                    Some(known) if known.is_current(&examiner.trust, lifetime) => known,
-                    _ => examiner.examine(set, attribute)?,
-                };
-                packages.push(examined.package.clone());
-                self.0.insert(key, examined);
+    /// Returns the attributes that the members build, as far as the store has the set's catalogue.
+    fn attributes(&mut self, set: &PackageSet) -> Vec<String> {
+        match set.catalogue() {
+            Some(first) => {
+                catalogues::built(&self.tables.catalogue(first.page()).entries).cloned().collect()
             }
+            None => set.attributes.clone(),
         }
-        Ok(Set { archive: set.archive(), age, packages })
+    }
+
+    fn add(&mut self, set: &PackageSet, age: Age) -> Result<Set> {
+        let Examiner { store, trust, .. } = self.examiner;
+        let catalogue = set.catalogue().map(|first| self.tables.catalogue(first.page()));
+        let mut pages = Vec::new();
+        if let Some(catalogue) = &catalogue {
+            self.examiner.mark_catalogue(set, &catalogue.pages);
+            pages.extend(&catalogue.pages);
+            pages.extend(self.tables.pages(&set.nar, &catalogue.entries));
+        }
+
+        // The tables are about to answer what would take an evaluation now.
+        let awaits_pages =
+            self.haste.as_ref().filter(|_| catalogue.is_some()).is_some_and(|haste| {
+                let mut all = pages.iter().copied().chain(self.tables.report_pages());
+                all.any(|page: Output| {
+                    !store.contains(&page.nar) && !haste.failed.contains(&page.nar)
+                })
+            });
+        self.survey.is_partial |= awaits_pages;
+
+        let lifetime = if age.is_live() { LIVE_LIFETIME } else { PAST_LIFETIME };
+        let attributes = self.attributes(set);
+        let has_set = !attributes.is_empty() && self.examiner.has_set(set);
+        let mut packages = Vec::new();
+        for attribute in attributes.into_iter().filter(|_| has_set) {
+            let key = (set.nar, attribute.clone());
+            let known = self.earlier.remove(&key).filter(|known| known.is_current(trust, lifetime));
+            let examined = match (known, &catalogue) {
+                (Some(known), _) => known,
+                (None, Some(catalogue)) => self.examine_by_tables(
+                    set,
+                    &attribute,
+                    &catalogue.entries[&attribute],
+                    awaits_pages,
+                )?,
+                (None, None) => self.examiner.examine(set, &attribute)?,
+            };
+            packages.push(Package { attribute, ..examined.package.clone() });
+            self.survey.examined.insert(key, examined);
+        }
+        Ok(Set { archive: set.archive(), age, packages, pages })
+    }
+
+    fn examine_by_tables(
+        &mut self,
+        set: &PackageSet,
+        attribute: &str,
+        offer: &Offer,
+        awaits_pages: bool,
+    ) -> Result<Examined> {
+        let is_late = self.haste.as_ref().is_some_and(|haste| haste.end <= Instant::now());
+        match self.tables.accepted_package(set, attribute, offer)? {
+            Tabled::Known(package) => {
+                let package = self.examiner.take_stock(set, package);
+                Ok(Examined { package, judged_at: Some(Instant::now()), ..Examined::default() })
+            }
+            Tabled::Absent => Ok(Examined::default()),
+            Tabled::Open if awaits_pages || is_late => {
+                self.survey.is_partial = true;
+                self.survey.has_more |= !awaits_pages;
+                Ok(Examined::default())
+            }
+            Tabled::Open => self.examiner.examine(set, attribute),
+        }
     }
 }
 
@@ -185,7 +279,8 @@ pub(super) fn mark_old_set(call: &Call, store: &Arc<Store>, group: &Document) ->
     };
 
     let examiner = Examiner::new(call, store, group)?;
-    for attribute in &set.attributes {
+    let listed = call.within_store().with_list(&set).map(|set| set.attributes);
+    for attribute in &listed.unwrap_or_default() {
         examiner.examine(&set, attribute)?;
     }
     stock.add(Role::Source, [set.nar])?;
@@ -274,7 +369,7 @@ impl<'s> Examiner<'s> {
 
     /// Returns the replaced sets, with the packages that users may get instead of those in `current`.
     pub(super) fn past_sets(&self, current: &Set) -> Result<Vec<Set>> {
-        Survey::default().add_past(self, &mut Survey::default(), current, 0)
+        Surveyor::new(self, Survey::default(), None)?.add_past(current, 0)
     }
 
     /// Returns `true` if a set can be evaluated. Restores its archive if only the cache has its files.
@@ -314,15 +409,41 @@ impl<'s> Examiner<'s> {
             }
         };
         examined.package.attribute = attribute.into();
-        examined.package.steps.retain(|step| self.has_intact(step));
-        examined.package.archives().for_each(|archive| _ = self.has_intact(&archive.nar));
-
-        // A full disk must not stop the eviction that would free it.
-        if let Err(error) = self.mark(set, &examined.package) {
-            debug!(attribute, %error, "cannot mark the archives of a package");
+        if !self.check_and_mark(set, &mut examined.package) {
             examined.judged_at = None;
         }
         Ok(examined)
+    }
+
+    /// Checks and marks the archives of a package that comes from the members' tables.
+    pub(super) fn take_stock(&self, set: &PackageSet, mut package: Package) -> Package {
+        self.check_and_mark(set, &mut package);
+        package
+    }
+
+    /// Returns `false` if the marks could not be written.
+    fn check_and_mark(&self, set: &PackageSet, package: &mut Package) -> bool {
+        package.steps.retain(|step| self.has_intact(step));
+        package.archives().for_each(|archive| _ = self.has_intact(&archive.nar));
+
+        // A full disk must not stop the eviction that would free it.
+        let marked = self.mark(set, package);
+        marked
+            .inspect_err(
+                |error| debug!(package.attribute, %error, "cannot mark the archives of a package"),
+            )
+            .is_ok()
+    }
+
+    /// Nobody but the admins can make a catalogue again, so it is kept like a source.
+    fn mark_catalogue(&self, set: &PackageSet, pages: &[Output]) {
+        let stock = Stock::new(self.store.home());
+        let nars = || pages.iter().map(|page| page.nar);
+        if let Err(error) =
+            stock.spare(&bare(&set.nar), nars()).and_then(|()| stock.add(Role::Source, nars()))
+        {
+            debug!(%error, "cannot mark the pages of a catalogue");
+        }
     }
 
     fn mark(&self, set: &PackageSet, package: &Package) -> io::Result<()> {

@@ -39,7 +39,7 @@ pub fn waiting(call: &Call, group: &Document) -> Result<Option<SetUpdate>> {
 
 /// Sends a notice for each update that lies between two versions, as [`review`] selects them.
 pub fn tell(call: &Call, old: Option<&Document>, new: &Document) -> Result<()> {
-    for update in call.hurried().set_updates(old, new, Depth::Versions)? {
+    for update in call.for_results().hurried().set_updates(old, new, Depth::Versions)? {
         call.machine.tell(Notice::SetUpdate(&update));
     }
     Ok(())
@@ -111,6 +111,13 @@ impl Call {
         depth: Depth,
         update: &mut SetUpdate,
     ) -> Result<()> {
+        if let (Depth::Versions, Some(old), Some(new)) = (depth, old.catalogue(), new.catalogue()) {
+            let [old, new] = self.changed_versions(old, new)?;
+            update.packages = compare_versions(&old, &new, |_| false);
+            return Ok(());
+        }
+
+        let (old, new) = (self.with_list(old)?, self.with_list(new)?);
         let after = self.tree_from_peers(new.archive())?.path;
         let before = self.tree_from_peers(old.archive())?.path;
         if depth == Depth::Sources {
@@ -130,17 +137,26 @@ impl Call {
 
     /// Returns the versions of packages in the set at `root`. Two evaluations cover nearly all.
     pub(crate) fn versions(&self, root: &Path, attributes: &[String]) -> Result<Versions> {
+        if let ([attribute], Some(set)) = (attributes, self.set_at(root)?)
+            && let Some(offer) =
+                self.offer(&set, attribute)?.filter(|offer| offer.version.is_some())
+        {
+            return Ok([(attribute.clone(), offer.version)].into());
+        }
+
+        let project = Project::at(self.project_path(&Project::at(root), false)?);
         let reader = self.unattended().within_store();
-        let project = Project::at(root);
         let (_, list) = reader.evaluate(&project, None, Mode::List)?;
         let mut listed: BTreeMap<String, String> =
             serde_json::from_str(&list.json.unwrap_or_default()).unwrap_or_default();
         let is_complete = attributes.iter().all(|attribute| listed.contains_key(attribute));
         let mut index = if is_complete { BTreeMap::new() } else { reader.index(&project)? };
+        let kinds = BTreeMap::from_iter(
+            list.attributes.iter().map(|field| (field.path.as_str(), &field.kind)),
+        );
         let evaluated = |attribute: &str| {
             // The list has the version of every derivation in it that has one.
-            let visible = list.attributes.iter().find(|visible| visible.path == attribute);
-            if visible.is_some_and(|visible| visible.kind != "output") {
+            if kinds.get(attribute).is_some_and(|kind| *kind != "output") {
                 return None;
             }
             reader.version(&project, attribute).or_else(|| {

@@ -24,6 +24,8 @@ pub(super) struct Set {
     pub(super) age: Age,
     /// An old set has only the packages that users may still get.
     pub(super) packages: Vec<Package>,
+    /// The pages of the set's catalogue and tables. The current set also has those of the reports.
+    pub(super) pages: Vec<Output>,
 }
 
 /// One attribute of a set, with the archives whose hashes are known so far.
@@ -124,7 +126,10 @@ pub(super) fn plan(
     let mut plan =
         Plan { build: unfinished(sets, |nar| roles.contains_key(nar)), ..Plan::default() };
 
-    let mut needed = for_users(sets);
+    // The pages lead to everything else, and a member checks them even if it seeds nothing.
+    let pages = Vec::from_iter(sets.iter().flat_map(|set| set.pages.iter().copied()));
+    let page_nars = BTreeSet::from_iter(pages.iter().map(|page| page.nar));
+    let mut needed = [pages, for_users(sets)].concat();
     for set in sets.iter().filter(|set| set.age.is_live()) {
         needed.extend(set.packages.iter().flat_map(|package| &package.sources));
     }
@@ -161,7 +166,7 @@ pub(super) fn plan(
                     limits.bytes = 0;
                 }
             }
-            None if !limits.seeds || unavailable.contains(&nar) => {}
+            None if !limits.seeds && !page_nars.contains(&nar) || unavailable.contains(&nar) => {}
             None if limits.has_room(size, is_served) => {
                 limits.take(size, is_served);
                 plan.download.push(archive);
@@ -251,9 +256,24 @@ mod tests {
         let current =
             Package { sources: vec![archive('S')], steps: vec![archive('1').nar], ..package('c') };
         vec![
-            Set { archive: archive('C'), age: Age::Current, packages: vec![current] },
-            Set { archive: archive('R'), age: Age::Recent, packages: vec![package('r')] },
-            Set { archive: archive('O'), age: Age::Old, packages: vec![package('o')] },
+            Set {
+                archive: archive('C'),
+                age: Age::Current,
+                packages: vec![current],
+                pages: Vec::new(),
+            },
+            Set {
+                archive: archive('R'),
+                age: Age::Recent,
+                packages: vec![package('r')],
+                pages: Vec::new(),
+            },
+            Set {
+                archive: archive('O'),
+                age: Age::Old,
+                packages: vec![package('o')],
+                pages: Vec::new(),
+            },
         ]
     }
 

@@ -77,6 +77,11 @@ impl Call {
     }
 
     pub(crate) fn current_package(&self, project: &Project, attribute: &str) -> Result<Current> {
+        if let Some(accepted) = self.accepted_by_entries(project, attribute)? {
+            let output = accepted.output().map(|output| output.nar);
+            return Ok(Current { version: accepted.details.package.version, output });
+        }
+
         let (entry, supply) = self.describe(project, attribute)?;
         let output = match supply {
             Supply::Store { nar } | Supply::Download { nar, .. } => Some(nar),

@@ -31,6 +31,8 @@ pub(super) struct Candidate {
     pub(super) trusting: Option<Call>,
     /// The permissions that need no approval.
     pub(super) implied: Vec<Permission>,
+    /// `true` if the root comes from the members' entries, so that the evaluation has no derivations.
+    pub(super) is_from_entries: bool,
 }
 
 /// Packages, keyed by command name.
@@ -92,10 +94,18 @@ impl Call {
             release: Some(found),
             trusting: matches!(package, PackageName::Link(_)).then_some(call),
             implied: Vec::new(),
+            is_from_entries: false,
         })
     }
 
     pub(super) fn project_candidate(&self, from: Selection) -> Result<Candidate> {
+        match self.candidate_from_entries(&from)? {
+            Some(candidate) => Ok(candidate),
+            None => self.evaluated_candidate(from),
+        }
+    }
+
+    pub(super) fn evaluated_candidate(&self, from: Selection) -> Result<Candidate> {
         let builtin = from.file.is_none();
         let project = Project::from(&from);
         let (directory, evaluation) =
@@ -105,7 +115,15 @@ impl Call {
             InstallError::Several { packages, source: error.into() }
         })?;
         let implied = if builtin { self.implied(&evaluation.roots[0])? } else { Vec::new() };
-        Ok(Candidate { from, directory, evaluation, release: None, trusting: None, implied })
+        Ok(Candidate {
+            from,
+            directory,
+            evaluation,
+            release: None,
+            trusting: None,
+            implied,
+            is_from_entries: false,
+        })
     }
 
     /// Returns the settings files that the built-in package with this name reads. Those packages come

@@ -2,22 +2,32 @@
 
 use std::{fs::File, path::PathBuf, sync::Arc};
 
+use bom::bill::Bill;
 use eval::Root;
 use protocol::name::Name;
 use run::profile::{Installed, Programs, Switch};
 use store::Store;
 
 use crate::machine::{
-    BuildOptions, Call, Event, InstallPlan, Package, Result,
+    BuildOptions, Call, Event, InstallPlan, Package, Project, Result,
     build::supply::{self, Availability, Decision, Intent, Situation},
     install::{
         candidates::{Candidate, shorten},
+        entries::Downloaded,
         saved_bills,
         setbacks::{Setbacks, concerns_all},
     },
     notice::Notice,
 };
 use crate::trails::Trail;
+
+/// A package whose output is in the store, with the facts that its installation saves.
+struct Supplied {
+    package: Package,
+    root: Root,
+    bill: Bill,
+    trail: Option<Trail>,
+}
 
 impl Call {
     /// Switches to a new generation with the programs of a plan, and grants all their permissions.
@@ -103,6 +113,7 @@ impl Call {
         let store = self.machine.store()?;
         let packages = candidates
             .values()
+            .filter(|candidate| !candidate.is_from_entries)
             .map(|candidate| (candidate.directory.as_path(), &candidate.evaluation));
         let announced = self.announce_builds(&store, packages, options);
         // Only a second look at each package shows which of them have caused the error.
@@ -119,7 +130,7 @@ impl Call {
         for (name, candidate) in candidates {
             let from = candidate.from.clone();
             let package = [(candidate.directory.as_path(), &candidate.evaluation)];
-            let announced = if is_announced {
+            let announced = if is_announced || candidate.is_from_entries {
                 Ok(None)
             } else {
                 self.announce_builds(&store, package, options)
@@ -133,6 +144,49 @@ impl Call {
         Ok((store, programs))
     }
 
+    /// Gets the output of a candidate, by the members' entries if the plan has used those.
+    fn supply(
+        &self,
+        store: &Arc<Store>,
+        name: &Name,
+        candidate: &Candidate,
+        options: &BuildOptions,
+    ) -> Result<Supplied> {
+        let tell_gaps = |bill: &Bill| {
+            for gap in bill.contents().gaps {
+                self.machine.tell(Notice::SecurityGap { program: name, gap: &gap });
+            }
+        };
+
+        if candidate.is_from_entries {
+            // A dissent may have arrived while the user was reading the plan.
+            let set = Project::at(&candidate.directory);
+            if let Some(downloaded) =
+                self.download_by_entries(&set, &candidate.from.attribute, options)?
+            {
+                let Downloaded { package, root, bill, trail, .. } = downloaded;
+                tell_gaps(&bill);
+                return Ok(Supplied { package, root, bill, trail: Some(trail) });
+            }
+
+            let evaluated = self.evaluated_candidate(candidate.from.clone())?;
+            let _node = self.announce_builds(
+                store,
+                [(evaluated.directory.as_path(), &evaluated.evaluation)],
+                options,
+            )?;
+            return self.supply(store, name, &evaluated, options);
+        }
+
+        let bill = saved_bills::from_evaluation(&candidate.evaluation, candidate.release.as_ref());
+        tell_gaps(&bill);
+        let call = candidate.trusting.as_ref().unwrap_or(self);
+        let package = call.obtain(candidate, store, options)?;
+        // A local build stands without a valid policy. The next check then recovers the trail.
+        let trail = call.unattended().trail(candidate, store).ok();
+        Ok(Supplied { package, root: candidate.root().clone(), bill, trail })
+    }
+
     fn build_program(
         &self,
         store: &Arc<Store>,
@@ -141,15 +195,12 @@ impl Call {
         options: &BuildOptions,
     ) -> Result<Installed> {
         let limits = self.machine.config()?.limits;
-        let Root { access, description, version, .. } = candidate.root().clone();
-        let bill = saved_bills::from_evaluation(&candidate.evaluation, candidate.release.as_ref());
-        for gap in bill.contents().gaps {
-            self.machine.tell(Notice::SecurityGap { program: name, gap: &gap });
-        }
-        let call = candidate.trusting.as_ref().unwrap_or(self);
-        let package = call.obtain(&candidate, store, options)?;
-        // A local build stands without a valid policy. The next check then recovers the trail.
-        let trail = call.unattended().trail(&candidate, store).ok();
+        let Supplied { package, root, bill, trail } =
+            self.supply(store, name, &candidate, options)?;
+        let Root { description, version, .. } = root;
+        // The program gets the access that the user has seen in the plan, however it has arrived.
+        let access = candidate.root().access.clone();
+
         let Candidate { from, release, .. } = candidate;
         let compiled = self.compile(&package, store, from.program.as_deref(), limits)?;
         let program = Installed {

@@ -327,7 +327,7 @@ pub fn is_trusted(call: &Call, tools: &Tools) -> Result<bool> {
         return Ok(false);
     }
     // A colleague may have pinned a set that this store has not heard of yet.
-    let _ = call.latest_group();
+    let _ = call.for_results().latest_group();
     let sets = ToolSets::new(call, Vec::new())?;
     let pinned = tools.tools.values().map(|tool| (tool.source.set.nar, &tool.source.set));
     for set in BTreeMap::from_iter(pinned).into_values() {

@@ -147,6 +147,17 @@ impl Call {
         attribute: &str,
     ) -> Result<()> {
         let project = self.project_for_program(project, attribute)?;
+        if let Some(accepted) = self.accepted_by_entries(&project, attribute)? {
+            let set = self.set_place(&accepted.set);
+            return self.plan_tools(
+                plan,
+                &set,
+                [&attribute.into()],
+                project.file.is_none(),
+                &Programs::new(),
+            );
+        }
+
         let (directory, evaluation) = self.evaluate(&project, Some(attribute), Mode::Build)?;
         let is_release = directory == foreign_root();
         let file = match self.group_tree(&directory) {

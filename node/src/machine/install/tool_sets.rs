@@ -52,8 +52,17 @@ impl<'c> ToolSets<'c> {
         }
     }
 
-    /// Returns the project directory of a set, after downloading the set if necessary.
+    /// Returns the project directory of a set. A set with a catalogue is downloaded only when it is
+    /// evaluated, and any other one at once.
     pub(crate) fn directory(&self, source: &Source) -> Result<PathBuf> {
+        let place = self.call.set_place(&source.set.nar);
+        if self.is_of_own_group(source) && self.group.as_ref().is_some_and(Document::has_results) {
+            // This gets the versions from before the store has joined, if the set is that old.
+            self.find_delivered(|set| Ok(set.nar == source.set.nar))?;
+            if self.call.set_at(&place)?.is_some_and(|set| set.catalogue().is_some()) {
+                return Ok(place);
+            }
+        }
         let tree = match self.call.pinned_set(&set_name(), &source.set) {
             Err(_) if self.is_of_other_group(source) => return Err(ExtraError::OtherGroup.into()),
             tree => tree?.path,
@@ -67,7 +76,13 @@ impl<'c> ToolSets<'c> {
             return Ok(current.clone());
         }
         self.check_group()?;
-        let set = self.call.pin_newest(&set_name(), &self.origin())?;
+        let set = match self.call.for_results().latest_group()?.filter(Document::has_results) {
+            Some(group) => {
+                self.call.check_quorum(&self.call.machine.store()?)?;
+                self.pin(group.packages(attest::now()).archive())
+            }
+            None => self.call.pin_newest(&set_name(), &self.origin())?,
+        };
         let source = Source { set, group: self.link()?, is_exact: false };
         Ok(self.current.get_or_init(|| source).clone())
     }
@@ -90,7 +105,14 @@ impl<'c> ToolSets<'c> {
 
     /// Returns `false` if a set has no such attribute.
     pub(crate) fn has(&self, source: &Source, name: &str) -> Result<bool> {
-        let project = Project::at(self.directory(source)?);
+        let directory = self.directory(source)?;
+        if let Some(set) = self.call.set_at(&directory)?
+            && self.call.offer(&set, name)?.is_some()
+        {
+            return Ok(true);
+        }
+
+        let project = Project::at(directory);
         match self.call.without_builds().evaluate(&project, Some(name), Mode::List) {
             Err(Error::Interrupted) => Err(Error::Interrupted),
             // The evaluation for the build reports any other error.

@@ -9,6 +9,7 @@ use std::{
 use eval::{BUILD_FILE, Mode, Request};
 use platform::paths::Real as _;
 use run::profile::Selection;
+use trust::group::PackageSet;
 
 use crate::{
     machine::{
@@ -96,6 +97,11 @@ impl Call {
         if first.is_empty() || first.contains('/') {
             return Ok(false);
         }
+        if let Some(set) = self.for_results().set_of_project(&Project::builtin())?
+            && self.offer(&set, first)?.is_some()
+        {
+            return Ok(true);
+        }
         let listed = self.request(&Project::builtin(), None, Some(first), Mode::List)?;
         succeeded(self.evaluate_request(&listed))
     }
@@ -104,6 +110,12 @@ impl Call {
     /// all packages. Such a request never falls back to the built-in packages.
     pub(crate) fn project_path(&self, project: &Project, is_everything: bool) -> Result<PathBuf> {
         if let Some(file) = &project.file {
+            // A program that has come from the members' entries names a set that was never downloaded.
+            if !file.exists()
+                && let Some(set) = self.set_at(file)?
+            {
+                return self.set_directory(&set);
+            }
             return Ok(file.clone());
         }
         if !project.builtin && (has_build_file()? || is_everything || project.root.is_some()) {
@@ -118,6 +130,16 @@ impl Call {
             .files
             .in_cache(self.machine.cache())
             .map_err(|error| ProjectError::Builtin(error).into())
+    }
+
+    /// Returns the set of the group that a project stands for, if any. Does not download the set.
+    pub(crate) fn set_of_project(&self, project: &Project) -> Result<Option<PackageSet>> {
+        match &project.file {
+            _ if project.root.is_some() => Ok(None),
+            Some(file) => self.set_at(file),
+            None if !project.builtin && has_build_file()? => Ok(None),
+            None => Ok(self.latest_group()?.map(|group| group.packages(attest::now()).clone())),
+        }
     }
 
     /// Returns the canonical root directory, and the file to evaluate relative to it.

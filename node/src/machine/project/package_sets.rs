@@ -122,7 +122,7 @@ impl Call {
         let mut attempts = Vec::new();
         let mut closest = None;
         for location in locations {
-            match self.set_at(name, location, pinned) {
+            match self.set_at_location(name, location, pinned) {
                 Ok(tree) if pinned.is_none_or(|nar| nar == tree.archive.nar) => return Ok(tree),
                 Ok(other) => closest = Some(Ok(other)),
                 Err(error @ Error::Set(_)) => _ = closest.get_or_insert(Err(error)),
@@ -140,7 +140,12 @@ impl Call {
     }
 
     /// Downloads and unpacks the archive at one location.
-    fn set_at(&self, name: &Name, location: &str, pinned: Option<NarHash>) -> Result<Tree> {
+    fn set_at_location(
+        &self,
+        name: &Name,
+        location: &str,
+        pinned: Option<NarHash>,
+    ) -> Result<Tree> {
         let builder = self.machine.builder(&self.machine.store()?);
         let label = name.clone();
         let locations = vec![location.into()];

@@ -201,7 +201,7 @@ impl Machine {
             SELF => self.keys().attesters()?,
             _ => trust.voters().keys_of(publisher),
         };
-        Ok(trust.releases(&keys, detached)?)
+        Ok(trust.outlined_releases(self.cache(), &keys, detached)?)
     }
 
     /// Returns the voter with this name or key.

@@ -25,7 +25,9 @@ use trust::{
 };
 
 use crate::{
-    machine::{Call, Error, PackageError, Project, Result, label, single_root},
+    machine::{
+        Call, Error, PackageError, Project, Result, label, results::briefings::Gaps, single_root,
+    },
     provenance::{JudgedProvenance, ProvenanceJudge},
 };
 
@@ -74,13 +76,24 @@ impl Call {
         policy: Option<serde_json::Value>,
         evidence: &[Evidence],
     ) -> Result<TrustState> {
+        self.judgement_despite(Gaps::Doubted, store, policy, evidence)
+    }
+
+    /// Like [`Call::judgement_with`]. `gaps` says what follows from old votes that the store has skipped.
+    pub(crate) fn judgement_despite(
+        &self,
+        gaps: Gaps,
+        store: &Arc<Store>,
+        policy: Option<serde_json::Value>,
+        evidence: &[Evidence],
+    ) -> Result<TrustState> {
         let policy = match policy {
             Some(policy) => Some(policy),
             None => self.chosen_policy()?,
         };
         let own = self.machine.keys().attester()?;
         let roster = self.attesters()?;
-        let light = self.light_feeds(store)?.map(|feeds| feeds as _);
+        let light = self.excerpts(store, gaps)?;
         let trust = TrustState::with_excerpts(
             store.clone(),
             roster,

@@ -20,8 +20,10 @@ use super::packages::{JudgedPackage, Status};
 use crate::{
     machine::{
         Call, Error, Project, ProjectError, Result, notice::Notice, package_name::PackageName,
+        results::catalogues,
     },
     tools::Tools,
+    trails::Trail,
 };
 
 /// Maximum duration of one search. The next search goes on from there, because of the cache.
@@ -73,7 +75,7 @@ pub fn programs(call: &Call) -> Result<Vec<Listing>> {
     Ok(all)
 }
 
-/// Returns the attributes that the members build in a set. One may contain several packages.
+/// Returns the attributes in the list of a set. One may contain several packages.
 pub fn in_set(set: &PackageSet) -> impl Iterator<Item = Listing> {
     let place = Place::Set(PackageSet { attributes: Vec::new(), ..set.clone() });
     set.attributes.iter().map(move |name| Listing { name: name.clone(), place: place.clone() })
@@ -81,6 +83,19 @@ pub fn in_set(set: &PackageSet) -> impl Iterator<Item = Listing> {
 
 /// Like [`in_set`], with one listing for each package. Downloads the set if necessary.
 pub fn packages_in(call: &Call, set: &PackageSet) -> Result<Vec<Listing>> {
+    if let Some(offers) = call.offers(set)? {
+        let packages = |attribute: &String| {
+            let inner =
+                catalogues::within(&offers, attribute).filter(|(_, offer)| offer.is_package);
+            let inner = Vec::from_iter(inner.map(|(name, _)| name.clone()));
+            if inner.is_empty() { vec![attribute.clone()] } else { inner }
+        };
+        let attributes = BTreeSet::from_iter(catalogues::built(&offers).flat_map(packages));
+        return Ok(
+            in_set(&PackageSet { attributes: Vec::from_iter(attributes), ..set.clone() }).collect()
+        );
+    }
+
     let key = format!("packages {} {:?}", set.nar, set.attributes);
     let cache = call.machine.cache();
     let cached = cache.get(key.as_bytes()).and_then(|json| serde_json::from_slice(&json).ok());
@@ -173,7 +188,12 @@ pub fn judge(call: &Call, trust: &TrustState, listing: &Listing) -> Result<Optio
         Place::Set(set) => {
             let project = Project::at(call.set_directory(set)?);
             let package = judge_attribute(call, trust, &project, &listing.name, &listing.name)?;
-            remember_actions(call, listing, &package);
+            remember_actions(
+                call,
+                listing,
+                package.steps.iter().map(|step| step.action),
+                package.is_complete(),
+            );
             Ok(Some(package))
         }
     }
@@ -236,7 +256,10 @@ fn judge_program(
     if found.is_some() || is_of_project || !matches!(name, PackageName::Attribute(_)) {
         return Ok(found);
     }
+    // The set of a program from the members' entries may never have been downloaded.
+    let basis = Trail::read(call.machine.home(), program).and_then(|trail| trail.basis);
     let earlier = sets(call)?.into_iter().flat_map(|set| call.set_directory(&set));
+    let earlier = basis.map(|basis| call.set_place(&basis.set)).into_iter().chain(earlier);
     for directory in earlier.chain(call.machine.builtin.files.in_cache(call.machine.cache())) {
         if let Some(found) = attempt(call, trust, &Project::at(directory), &from.attribute)? {
             return Ok(Some(found));
@@ -335,10 +358,15 @@ pub fn remembered_actions(call: &Call, listing: &Listing) -> Option<Remembered> 
     Some(Remembered { is_complete: ids.pop()? == 1, ids })
 }
 
-fn remember_actions(call: &Call, listing: &Listing, package: &JudgedPackage) {
+pub(super) fn remember_actions(
+    call: &Call,
+    listing: &Listing,
+    actions: impl Iterator<Item = ActionId>,
+    is_complete: bool,
+) {
     if let Some(key) = cache_key(call, listing) {
-        let ids = package.steps.iter().flat_map(|step| *step.action.as_bytes());
-        let value = Vec::from_iter(ids.chain([package.is_complete().into()]));
+        let ids = actions.flat_map(|action| *action.as_bytes());
+        let value = Vec::from_iter(ids.chain([is_complete.into()]));
         call.machine.cache().put(key.as_bytes(), &value);
     }
 }

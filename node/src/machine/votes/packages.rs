@@ -282,7 +282,9 @@ impl JudgedPackage {
 }
 
 /// Returns the derivations that the roots need or the recipe has read, each after its inputs.
-fn inputs_first(evaluation: &Evaluation) -> Result<Vec<DerivationId>, ResolveError<LookupError>> {
+pub(crate) fn inputs_first(
+    evaluation: &Evaluation,
+) -> Result<Vec<DerivationId>, ResolveError<LookupError>> {
     let all = evaluation.derivations.keys().copied().collect();
     let graph = Graph::new(&evaluation.derivations, &all)?;
     let nodes = graph.nodes();

@@ -1,7 +1,10 @@
 //! Reaches peers through the running node, or through a temporary node in this process.
 
 use std::{
-    sync::{Arc, PoisonError},
+    sync::{
+        Arc, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -38,7 +41,10 @@ pub enum Reach {
 }
 
 /// A temporary node in this process, which runs until it is dropped.
-pub struct LocalNode {
+#[derive(Clone)]
+pub struct LocalNode(Arc<RunningNode>);
+
+struct RunningNode {
     commands: mpsc::Sender<Command>,
     runtime: Option<Runtime>,
     running: Option<JoinHandle<()>>,
@@ -48,9 +54,22 @@ pub struct LocalNode {
 pub(crate) struct LocalAccess {
     commands: mpsc::WeakSender<Command>,
     requester: Requester,
+    /// Set while the node skips long feeds.
+    is_brief: Arc<AtomicBool>,
 }
 
-impl Drop for LocalNode {
+/// Keeps a machine's temporary node running until this is dropped, so that a command connects to each
+/// peer only once.
+pub struct NodeKeeper(Machine);
+
+impl Drop for NodeKeeper {
+    fn drop(&mut self) {
+        let nodes = self.0.kept_nodes.lock().unwrap_or_else(PoisonError::into_inner).take();
+        drop(nodes);
+    }
+}
+
+impl Drop for RunningNode {
     fn drop(&mut self) {
         if let (Some(runtime), Some(running)) = (self.runtime.take(), self.running.take()) {
             // When the node shuts down, it records partial downloads. If this takes longer than the
@@ -134,7 +153,12 @@ impl Call {
         };
         Ok(match (reach, self.machine.client()) {
             (Reach::Offline, _) => (None, None),
-            (_, Some(node)) => (Some(node), None),
+            (_, Some(node)) => {
+                if !self.is_brief()? {
+                    self.machine.end_brevity();
+                }
+                (Some(node), None)
+            }
             (Reach::Peers, None)
                 if PeersFile::new(self.machine.home()).read()?.peers.is_empty()
                     && !self.machine.group_has_nodes()? =>
@@ -142,16 +166,32 @@ impl Call {
                 (None, None)
             }
             (Reach::Peers | Reach::LocalNetwork, None) => {
-                let local = self.machine.start_node(store)?;
-                (Some(NodeClient::InProcess(local.commands.clone())), Some(local))
+                let local = self.machine.start_node(store, self.is_brief()?)?;
+                (Some(NodeClient::InProcess(local.0.commands.clone())), Some(local))
             }
         })
     }
 }
 
 impl Machine {
-    /// Starts a node that accepts no incoming connections.
-    pub(crate) fn start_node(&self, store: &Arc<Store>) -> Result<LocalNode> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keep_node(&self) -> NodeKeeper {
+        self.kept_nodes.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default();
+        NodeKeeper(self.clone())
+    }
+
+    /// Lets the temporary node download the feeds that it has skipped.
+    fn end_brevity(&self) {
+        if let Some(local) = &*self.local_node.lock().unwrap_or_else(PoisonError::into_inner) {
+            local.is_brief.store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// Starts a node that accepts no incoming connections. With `is_brief`, it skips long feeds until a
+    /// call needs them.
+    pub(crate) fn start_node(&self, store: &Arc<Store>, is_brief: bool) -> Result<LocalNode> {
+        let is_brief = Arc::new(AtomicBool::new(is_brief));
         let config = net::Config { listen: Some(Vec::new()), ..self.config()?.network };
         let own = self.keys().attester()?;
         let runtime =
@@ -161,13 +201,26 @@ impl Machine {
         let note = move |event: NodeEvent| frontend.notify(Event::Node(&event));
         let running = {
             let _entered = runtime.enter();
-            let driver = Driver::new(store.clone(), &config, &[], own, note)?;
-            let access =
-                LocalAccess { commands: commands.downgrade(), requester: driver.requester() };
+            let driver =
+                Driver::new(store.clone(), &config, &[], own, note)?.with_brevity(is_brief.clone());
+            let access = LocalAccess {
+                commands: commands.downgrade(),
+                requester: driver.requester(),
+                is_brief,
+            };
             *self.local_node.lock().unwrap_or_else(PoisonError::into_inner) = Some(access);
             runtime.spawn(driver.run(heard))
         };
-        Ok(LocalNode { commands, runtime: Some(runtime), running: Some(running) })
+
+        let node = LocalNode(Arc::new(RunningNode {
+            commands,
+            runtime: Some(runtime),
+            running: Some(running),
+        }));
+        if let Some(kept) = &mut *self.kept_nodes.lock().unwrap_or_else(PoisonError::into_inner) {
+            kept.push(node.clone());
+        }
+        Ok(node)
     }
 
     /// Returns a client for the temporary node or the running one, if there is either.

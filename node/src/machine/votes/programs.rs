@@ -4,17 +4,23 @@
 use std::sync::Arc;
 
 use attest::judgement::TrustState;
-use protocol::name::Name;
+use protocol::{id::ActionId, name::Name};
 use run::profile::{Installed, refuted};
 use store::Store;
-use trust::{policy::Policy, resolve::OutputSource, verdict::Outcome};
+use trust::{
+    ledger::ClaimedResult,
+    policy::{Dissent, Policy},
+    resolve::OutputSource,
+    results::verdict::{Doubt, Support},
+    verdict::Outcome,
+};
 
 use super::{
     listings::{self, Listing, Place},
     producers::{self, Wanted},
 };
 use crate::{
-    machine::{Call, Result, notice::Notice, package_name::PackageName},
+    machine::{Call, Result, notice::Notice, package_name::PackageName, results::reports::Reports},
     trails::{Fault, FaultKind, Step, Trail},
 };
 
@@ -25,7 +31,7 @@ pub fn all_faults(call: &Call) -> Result<Vec<Fault>> {
         return Ok(Vec::new());
     }
     let call = &call.unattended();
-    call.ask_mirrors(&call.machine.store()?)?;
+    call.for_results().ask_mirrors(&call.machine.store()?)?;
     faults(call, programs)
 }
 
@@ -82,10 +88,30 @@ pub fn judge(
         Some(trail) => trail,
         None => recover_trail(call, store, trust, listing, program)?,
     };
-    let trust = match PackageName::from_installed(program)? {
-        PackageName::Link(author) => call.trusting(&author)?.judgement(store, None)?,
-        _ => trust.clone(),
+    let worst = match PackageName::from_installed(program)? {
+        PackageName::Link(author) => {
+            judge_steps(call.trusting(&author)?.judgement(store, None)?, listing, &trail)?
+        }
+        _ if trail.basis.is_some() || has_briefings(store) => {
+            judge_with_reports(call, store, listing, &trail)?
+        }
+        _ => judge_steps(trust.clone(), listing, &trail)?,
     };
+
+    let is_false = worst.as_ref().is_some_and(|fault| fault.kind == FaultKind::False);
+    refuted::set(store.home(), &program.fingerprint(), is_false)?;
+    Ok(worst)
+}
+
+fn has_briefings(store: &Store) -> bool {
+    attest::briefing::directory(store.home()).exists()
+}
+
+fn judge_steps(trust: TrustState, listing: &Listing, trail: &Trail) -> Result<Option<Fault>> {
+    Ok(step_faults(trust, listing, trail)?.into_iter().min_by_key(|fault| fault.kind))
+}
+
+fn step_faults(trust: TrustState, listing: &Listing, trail: &Trail) -> Result<Vec<Fault>> {
     // A laptop that was offline for a month has no reason to distrust its programs.
     let trust = trust.map_policy(Policy::ageless);
 
@@ -94,11 +120,73 @@ pub fn judge(
         faults.extend(judge_step(&trust, listing, step)?);
     }
     faults.retain(|fault| fault.kind != FaultKind::Unaccepted || !trail.is_detached);
-    let worst = faults.into_iter().min_by_key(|fault| fault.kind);
+    Ok(faults)
+}
 
-    let is_false = worst.as_ref().is_some_and(|fault| fault.kind == FaultKind::False);
-    refuted::set(store.home(), &program.fingerprint(), is_false)?;
-    Ok(worst)
+/// Judges a program although the store may lack old votes. If the members' reports raise any doubt, gets
+/// those votes, so that the user hears the same as one who has them all.
+fn judge_with_reports(
+    call: &Call,
+    store: &Arc<Store>,
+    listing: &Listing,
+    trail: &Trail,
+) -> Result<Option<Fault>> {
+    let mut reports = Reports::new(call, store)?;
+    reports.trust = reports.trust.map_policy(Policy::ageless);
+    let mut faults = step_faults(reports.trust.clone(), listing, trail)?;
+
+    if call.partial_feed(store)?.is_some() {
+        let court = reports.court();
+        let entries_stand =
+            trail.basis.as_ref().zip(trail.steps.last()).is_some_and(|(basis, last)| {
+                court.count(&basis.supports, &last.action).accepted().is_some()
+            });
+        faults.retain(|fault| {
+            !entries_stand || fault.kind != FaultKind::Unaccepted || !fault.dissenters.is_empty()
+        });
+
+        let disputed = trail.steps.iter().find(|step| court.is_disputed(&step.action));
+        faults.extend(
+            disputed.map(|step| fault(listing, FaultKind::Disputed, step.action, Vec::new())),
+        );
+
+        let is_doubtful = !faults.is_empty() || court.check() == Err(Doubt::Accusation);
+        if is_doubtful && !call.is_offline() {
+            call.ask_mirrors(store)?;
+            faults = step_faults(call.judgement(store, None)?, listing, trail)?;
+        }
+    }
+
+    let worst = faults.into_iter().min_by_key(|fault| fault.kind);
+    Ok(worst.or_else(|| other_entries(&reports, listing, trail)))
+}
+
+/// Finds the members who have since got other outputs for a program's name. Liars may have made up its
+/// steps, and no honest member would ever vote on those.
+fn other_entries(reports: &Reports, listing: &Listing, trail: &Trail) -> Option<Fault> {
+    let (basis, last) = trail.basis.as_ref().zip(trail.steps.last())?;
+    if reports.trust.policy().for_package(&last.name).dissent() == Dissent::Ignore {
+        return None;
+    }
+
+    let voters = reports.trust.voters();
+    let differs = |support: &Support| {
+        let result = support.claim(voters).map(|claim| claim.result);
+        support.stands(reports.trust.key_statuses())
+            && matches!(result, Some(ClaimedResult::Built { outputs, .. }) if !last.matches(&outputs))
+    };
+    let others = reports.supports(&basis.set, &basis.name).ok()?.into_iter().filter(differs);
+    let dissenters =
+        Vec::from_iter(others.filter_map(|support| voters.name_of(&support.key).cloned()));
+    (!dissenters.is_empty()).then(|| fault(listing, FaultKind::Disputed, last.action, dissenters))
+}
+
+fn fault(listing: &Listing, kind: FaultKind, action: ActionId, dissenters: Vec<Name>) -> Fault {
+    let pinned_attribute = match &listing.place {
+        Place::Pinned(program) => Some(program.from.attribute.clone()),
+        Place::Installed(_) | Place::Set(_) => None,
+    };
+    Fault { command: listing.name.clone(), pinned_attribute, kind, action, dissenters }
 }
 
 fn judge_step(trust: &TrustState, listing: &Listing, step: &Step) -> Result<Option<Fault>> {
@@ -119,17 +207,7 @@ fn judge_step(trust: &TrustState, listing: &Listing, step: &Step) -> Result<Opti
         None => FaultKind::Unaccepted,
     };
 
-    let pinned_attribute = match &listing.place {
-        Place::Pinned(program) => Some(program.from.attribute.clone()),
-        Place::Installed(_) | Place::Set(_) => None,
-    };
-    Ok(Some(Fault {
-        command: listing.name.clone(),
-        pinned_attribute,
-        kind,
-        action: step.action,
-        dissenters,
-    }))
+    Ok(Some(fault(listing, kind, step.action, dissenters)))
 }
 
 /// Finds the steps of a program that an earlier release has installed: by its recipe, or else by any

@@ -7,18 +7,26 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::judgement::{Excerpts as _, TrustState};
+use attest::judgement::TrustState;
 use protocol::{id::ActionId, name::Name};
 use serde::{Deserialize, Serialize};
 use store::Store;
-use trust::group::PackageSet;
+use trust::{
+    group::{PackageSet, catalogue::Offer},
+    policy::Policy,
+    results::{Details, verdict::Doubt},
+    verdict::Verdict,
+};
 
 use super::{
     listings::{self, Listing},
     packages::{JudgedPackage, Status},
 };
-use crate::machine::{Call, Error, Project, Result};
-use crate::trails::{Fault, FaultKind};
+use crate::machine::{
+    Call, Error, Project, Result,
+    results::reports::{Accepted, Reports},
+};
+use crate::trails::{Fault, FaultKind, Trail};
 
 /// Maximum age of a current summary, in seconds. Votes become stale without any new statement.
 const AGE_MAX: u64 = 3600;
@@ -55,6 +63,12 @@ impl Summary {
         }
     }
 
+    fn accepted(verdict: &Verdict) -> Self {
+        let votes = verdict.reasoning.sides.iter().take(1).flat_map(|side| &side.votes);
+        let builders = votes.filter(|vote| vote.counts).map(|vote| vote.voter.clone()).collect();
+        Self { status: Status::Accepted, builders, ..Self::unknown() }
+    }
+
     /// Returns the summary of a package that cannot be evaluated.
     pub fn unknown() -> Self {
         Self {
@@ -87,8 +101,8 @@ pub fn summarize(
 ) -> Result<Vec<Row>> {
     let begun = Instant::now();
     let call = &call.unattended();
-    let trust = call.judgement(store, None)?;
-    let state = state(store, &trust)?;
+    let reports = Reports::new(call, store)?;
+    let state = state(store, &reports)?;
     let policy = call.chosen_policy()?.unwrap_or_default();
     let key = |listing: &Listing| {
         format!("summary {:?} {} {} {policy}", store.home(), set.nar, listing.name)
@@ -110,14 +124,16 @@ pub fn summarize(
         let is_calm = actions.is_none_or(|actions| !actions.has_any(&disputed));
         (is_calm, row.summary.as_ref().map(|summary| summary.judged))
     });
+    let uses_entries = set.catalogue().is_some() && !call.machine.whole_config()?.full_graph;
+    let mut trust = None;
     for row in outdated {
-        let summary = match listings::judge(call, &trust, &row.listing) {
-            Ok(Some(package)) => Summary::new(&package),
-            Err(error @ (Error::Interrupted | Error::Member(_))) => return Err(error),
-            Ok(None) | Err(_) => Summary::unknown(),
+        let signed =
+            if uses_entries { from_entries(call, &reports, set, &row.listing)? } else { None };
+        let summary = match signed {
+            Some(summary) => summary,
+            None => from_graph(call, store, &mut trust, set, &row.listing)?,
         };
-        let version = summary.version.or_else(|| listed_version(call, set, &row.listing));
-        let summary = Summary { version, state: state.clone(), ..summary };
+        let summary = Summary { state: state.clone(), ..summary };
         if let Ok(json) = serde_json::to_vec(&summary) {
             call.machine.cache().put(key(&row.listing).as_bytes(), &json);
         }
@@ -127,6 +143,95 @@ pub fn summarize(
         }
     }
     Ok(rows)
+}
+
+/// Returns `None` if only the package's graph can tell.
+fn from_entries(
+    call: &Call,
+    reports: &Reports,
+    set: &PackageSet,
+    listing: &Listing,
+) -> Result<Option<Summary>> {
+    match reports.judge(set, &listing.name)? {
+        Ok(Accepted { details, verdict, .. }) => {
+            listings::remember_actions(
+                call,
+                listing,
+                details.steps.iter().map(|step| step.action),
+                true,
+            );
+            let Details { package, .. } = details;
+            Ok(Some(Summary {
+                version: package.version,
+                description: package.description,
+                ..Summary::accepted(&verdict)
+            }))
+        }
+        // Old votes might accept the package, but a list is not worth downloading all of them.
+        Err(Doubt::Quorum) if call.partial_feed(&reports.shelf.store)?.is_some() => {
+            let Offer { version, description, .. } =
+                call.offer(set, &listing.name)?.unwrap_or_default();
+            let supports = reports.supports(&set.nar, &listing.name).unwrap_or_default();
+            let builders = Vec::from_iter(
+                supports
+                    .iter()
+                    .filter_map(|support| reports.trust.voters().name_of(&support.key).cloned()),
+            );
+            let status = if builders.is_empty() { Status::Untrusted } else { Status::Pending };
+            Ok(Some(Summary { version, description, status, builders, ..Summary::unknown() }))
+        }
+        Err(_) => Ok(None),
+    }
+}
+
+/// Evaluates a package. `trust` keeps the votes for the next one.
+fn from_graph(
+    call: &Call,
+    store: &Arc<Store>,
+    trust: &mut Option<TrustState>,
+    set: &PackageSet,
+    listing: &Listing,
+) -> Result<Summary> {
+    let trust = match trust {
+        Some(trust) => trust,
+        none => {
+            // Without the skipped votes, the package merely has no quorum.
+            let _ = call.ask_mirrors(store);
+            none.insert(call.judgement(store, None)?)
+        }
+    };
+
+    let summary = match listings::judge(call, trust, listing) {
+        Ok(Some(package)) => Summary::new(&package),
+        Err(error @ (Error::Interrupted | Error::Member(_))) => return Err(error),
+        Ok(None) | Err(_) => Summary::unknown(),
+    };
+    Ok(Summary {
+        version: summary.version.or_else(|| listed_version(call, set, listing)),
+        ..summary
+    })
+}
+
+/// Returns the verdict on an installed program that has come from the members' entries, with its steps.
+pub fn for_signed_program(
+    call: &Call,
+    trust: &TrustState,
+    listing: &Listing,
+) -> Option<(Summary, Vec<ActionId>)> {
+    let program = listing.program()?;
+    let Trail { steps, basis, .. } = Trail::read(call.machine.home(), program)?;
+    let verdict = trust
+        .clone()
+        .map_policy(Policy::ageless)
+        .court(&[])
+        .count(&basis?.supports, &steps.last()?.action);
+
+    let summary = Summary {
+        version: program.version.as_ref().map(ToString::to_string),
+        description: program.description.clone(),
+        ..Summary::accepted(&verdict)
+    };
+    Some((summary, steps.iter().map(|step| step.action).collect()))
 }
 
 /// Returns the version in a set's index, which is known even if nobody has built the package.
@@ -143,7 +248,7 @@ pub fn for_group(call: &Call, store: &Arc<Store>, time: Duration) -> Result<Vec<
 
 /// Returns `true` if some of the group's statements are only requested when a verdict needs them.
 pub fn has_excerpts(call: &Call, store: &Store) -> Result<bool> {
-    Ok(call.light_feeds(store)?.is_some_and(|light| !light.feeds().is_empty()))
+    Ok(call.partial_feed(store)?.is_some())
 }
 
 /// Summarizes a pinned or installed program. A fault of its bytes outweighs its package's verdict.
@@ -171,7 +276,11 @@ pub fn for_program(
     summary
 }
 
-fn state(store: &Store, trust: &TrustState) -> Result<String> {
+fn state(store: &Store, reports: &Reports) -> Result<String> {
+    let trust = &reports.trust;
+    let signed = Vec::from_iter(
+        reports.signatures.iter().map(|signature| (signature.page, signature.report.is_some())),
+    );
     let voters = trust.voters();
     let mut feeds = Vec::new();
     for (key, _) in voters.keys() {
@@ -179,6 +288,6 @@ fn state(store: &Store, trust: &TrustState) -> Result<String> {
     }
     let own = store.realisations()?.next().transpose()?.map(|built| built.action);
     let stale = trust.policy().stale(voters);
-    let all = format!("{feeds:?} {own:?} {stale:?} {:?}", voters.ineligible());
+    let all = format!("{feeds:?} {signed:?} {own:?} {stale:?} {:?}", voters.ineligible());
     Ok(blake3::hash(all.as_bytes()).to_string())
 }

@@ -112,7 +112,7 @@ pub(in crate::dashboard) fn overview(
             "."
             @if let Some(survey) = survey {
                 " The last scan of the store took " (survey.took.as_millis()) " ms."
-                @if survey.omitted_actions > 0 { " The store contains " (survey.omitted_actions) " more actions, which are not in these lists." }
+                @if survey.omitted_statements > 0 { " It leaves out " (survey.omitted_statements) " old statements, unless they are disputed." }
             }
         }
     }

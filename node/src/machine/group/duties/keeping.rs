@@ -19,13 +19,16 @@ use super::{Duties, FREE_BYTES_MIN, Retry};
 use crate::machine::{
     Call, Result,
     group::{
-        survey::{self, Survey},
+        survey::{self, Haste, Survey},
         upkeep::{self, Age, Limits, Package, Plan, Set, Stored},
     },
 };
 
 /// Maximum number of downloads in one step. A new package thus never waits for all sources.
 const DOWNLOADS_MAX: usize = 32;
+
+/// Time after which a step evaluates no further package, so that the downloads can begin.
+const EVALUATION_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// Interval at which the store is reviewed although no vote has arrived.
 const REVIEW_INTERVAL: Duration = Duration::from_mins(10);
@@ -52,6 +55,8 @@ pub struct Keeper {
     survey: Survey,
     /// The archives that users need.
     needed: BTreeSet<NarHash>,
+    /// The pages of catalogues and reports. Without them, users only take the long way.
+    pages: BTreeSet<NarHash>,
     failed: BTreeMap<NarHash, Retry>,
     /// The time since which an eviction waits until the store is no longer in use.
     blocked_since: Option<Instant>,
@@ -85,6 +90,8 @@ pub struct Kept {
     pub unavailable: usize,
     /// The packages of the current set that should have been accepted by now.
     pub overdue: Vec<String>,
+    /// `true` if further packages wait for their evaluation.
+    pub has_more: bool,
 }
 
 impl Keeper {
@@ -105,11 +112,17 @@ impl Keeper {
                 self.survey = Survey::default();
             }
             if then.version != now.version || !now.nodes.is_subset(&then.nodes) {
-                self.failed.retain(|nar, _| !self.needed.contains(nar));
+                self.failed
+                    .retain(|nar, _| !self.needed.contains(nar) && !self.pages.contains(nar));
             }
         }
 
-        let sets = self.survey.take(call, store, &duties.group)?;
+        let haste = Haste {
+            end: Instant::now() + EVALUATION_TIME_MAX,
+            failed: self.failed.keys().copied().collect(),
+        };
+        let sets = self.survey.take(call, store, &duties.group, Some(haste))?;
+        self.pages = sets.iter().flat_map(|set| &set.pages).map(|page| page.nar).collect();
         self.needed = upkeep::for_users(&sets).iter().map(|archive| archive.nar).collect();
         self.failed.retain(|nar, _| !store.contains(nar));
         // A disk without room for marks must still be freed.
@@ -132,19 +145,23 @@ impl Keeper {
         }
         survey::release_old_sets(store, &sets, duties.keeps_history(store)?)?;
 
-        let overdue =
-            sets[0].packages.iter().filter(|package| now.is_overdue && !package.is_accepted);
+        let is_overdue = now.is_overdue && !self.survey.is_partial;
+        let overdue = sets[0].packages.iter().filter(|package| is_overdue && !package.is_accepted);
         let kept = Kept {
             downloaded,
             evicted: plan.evict.len(),
             lacks_room: plan.lacks_room && duties.seeds,
             is_blocked: self.blocked_since.is_some_and(|since| since.elapsed() > BLOCKED_MAX),
             unavailable: self.failed.keys().filter(|nar| self.needed.contains(nar)).count(),
+            has_more: self.survey.has_more,
             overdue: overdue.map(|package| package.attribute.clone()).collect(),
         };
 
         // A download can reveal further needs.
-        let is_done = batch.is_empty() && !has_marked && self.blocked_since.is_none();
+        let is_done = batch.is_empty()
+            && !has_marked
+            && !self.survey.has_more
+            && self.blocked_since.is_none();
         let review = Instant::now() + if is_done { REVIEW_INTERVAL } else { Duration::ZERO };
         let retries = self.failed.values().filter(|retry| !retry.is_due()).map(|retry| retry.at);
         self.last = Some((now, retries.fold(review, Instant::min)));
@@ -183,7 +200,12 @@ impl Keeper {
             revision: store.revision()?,
             seed_bytes: duties.seeds.then_some(duties.seed_bytes),
             is_disk_short: free_space(store.home()).is_some_and(|free| free < FREE_BYTES_MIN),
-            present: self.needed.iter().filter(|nar| store.contains(nar)).count(),
+            present: self
+                .needed
+                .iter()
+                .chain(&self.pages)
+                .filter(|nar| store.contains(nar))
+                .count(),
             nodes: BTreeSet::from_iter(call.block_on(call.machine.handle().company())?.nodes),
         })
     }
@@ -199,7 +221,7 @@ impl Keeper {
         for (Output { nar, .. }, result) in archives.iter().zip(&results) {
             let mut retry = Retry::after(self.failed.remove(nar));
             // A member that builds a lost archive again has nothing to sign, so no news arrives.
-            if self.needed.contains(nar) {
+            if self.needed.contains(nar) || self.pages.contains(nar) {
                 retry.at = retry.at.min(Instant::now() + REVIEW_INTERVAL);
             }
             if result.is_err() {
@@ -218,7 +240,7 @@ pub fn owed_archives(call: &Call, store: &Arc<Store>) -> Result<BTreeSet<NarHash
     let is_seed = duties.keeps_history(store)?;
     let mut sets = Vec::new();
     if is_seed || duties.member.is_some() {
-        sets = Survey::default().take(&call, store, &duties.group)?;
+        sets = Survey::default().take(&call, store, &duties.group, None)?;
     }
 
     // A collection must also work while the disk has no room for marks.
@@ -226,7 +248,8 @@ pub fn owed_archives(call: &Call, store: &Arc<Store>) -> Result<BTreeSet<NarHash
     let _ = survey::release_old_sets(store, &sets, is_seed);
 
     let mut owed = BTreeSet::new();
-    for Set { archive, age, packages } in sets {
+    for Set { archive, age, packages, pages } in sets {
+        owed.extend(pages.iter().map(|page| page.nar));
         if is_seed || age != Age::Old {
             owed.insert(archive.nar);
         }

@@ -10,6 +10,7 @@ use protocol::{
     id::{ActionId, GroupId},
     key::AttesterKey,
 };
+use serde::{Deserialize, Serialize};
 use store::Store;
 use trust::{
     audit::{Dispute, Severity},
@@ -23,12 +24,20 @@ use crate::machine::{Call, Result};
 pub struct Lookout {
     /// The current disagreements. Unknown keys do not count, because anyone can create them.
     pub disputes: BTreeMap<ActionId, Dispute>,
-    /// Number of examined entries in each voter's feed.
-    examined: BTreeMap<AttesterKey, u64>,
     revision: Option<[u8; 32]>,
     roster: Roster,
     /// The group's version, while it has a rule that is not agreed.
     unagreed: Option<GroupId>,
+}
+
+/// The part of the store that has been examined. It is in the cache, so it outlasts the node.
+#[derive(Default, Serialize, Deserialize)]
+struct Progress {
+    /// Number of examined entries in each voter's feed.
+    examined: BTreeMap<AttesterKey, u64>,
+    /// The action that this machine had executed last.
+    last_build: Option<ActionId>,
+    disputes: BTreeSet<ActionId>,
 }
 
 impl Lookout {
@@ -45,9 +54,30 @@ impl Lookout {
         // The store finds contradicting claims. Only a local result shows that a proof is wrong.
         let mut suspects = BTreeSet::from_iter(store.disputed_actions()?);
         suspects.extend(self.disputes.keys());
+        // A new node would otherwise read all votes ever cast, to find those about its own builds.
+        let cursor = format!("lookout {:?}", store.home());
+        let cache = call.machine.cache();
+        let saved = cache.get(cursor.as_bytes());
+        let mut progress: Progress =
+            saved.as_deref().and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
+        suspects.extend(&progress.disputes);
+
+        let mut builds = Vec::new();
+        for built in store.realisations()? {
+            let action = built?.action;
+            if Some(action) == progress.last_build {
+                break;
+            }
+            builds.push(action);
+        }
+        suspects.extend(&builds);
+
         let mut examined = BTreeMap::new();
         for (key, _) in trust.voters().keys() {
-            let mut seq = self.examined.get(key).copied().unwrap_or(0);
+            let len = store.head(key)?.len();
+            // Without earlier builds, no old vote can contradict one that is not a suspect already.
+            let start = if progress.last_build.is_some() { 0 } else { len };
+            let mut seq = progress.examined.get(key).map_or(start, |known| len.min(*known));
             for signed in store.statements(key, seq) {
                 seq += 1;
                 if let Some(ActionClaim { action, .. }) = ActionClaim::from_statement(&signed?)
@@ -65,7 +95,15 @@ impl Lookout {
                 disputes.insert(action, dispute);
             }
         }
-        *self = Self { disputes, examined, revision, roster, unagreed };
+
+        let last_build = builds.first().copied().or(progress.last_build);
+        progress = Progress { examined, last_build, disputes: disputes.keys().copied().collect() };
+        let json = serde_json::json!(progress).to_string().into_bytes();
+        if saved.as_ref() != Some(&json) {
+            cache.put(cursor.as_bytes(), &json);
+        }
+
+        *self = Self { disputes, revision, roster, unagreed };
         Ok(Some(trust))
     }
 }

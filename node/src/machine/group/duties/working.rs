@@ -16,6 +16,7 @@ use crate::{
     machine::{
         Call, Error, Reach, Result,
         group::agenda::{Agenda, Job},
+        results::signing,
     },
     watch::Schedule,
 };
@@ -68,8 +69,10 @@ impl Worker {
     /// Builds the next package. Returns `None` if none is due.
     pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Worked>> {
         let group = call.machine.group()?;
+        let has_lost_entries = std::fs::remove_file(signing::loss_mark(store.home())).is_ok();
         self.round.take_if(|round| {
-            group.is_none_or(|group| group.id() != round.agenda.group.id())
+            has_lost_entries
+                || group.is_none_or(|group| group.id() != round.agenda.group.id())
                 || round.agenda.group.packages(attest::now()).nar != round.current_set
                 || round.begun.elapsed() >= REVIEW_INTERVAL
                 || !round.archives.iter().all(|nar| store.contains(nar))
@@ -105,8 +108,14 @@ impl Worker {
 
 impl Round {
     fn new(call: &Call, store: &Arc<Store>, mut agenda: Agenda) -> Result<Self> {
+        let finished = agenda.take_finished(call, store)?;
+        let builder = call.as_member(&agenda.member, None, None);
+        for job in &finished.unsigned {
+            job.note(&builder, store)?;
+        }
+
         Ok(Self {
-            archives: agenda.take_finished(call, store)?.archives,
+            archives: finished.archives,
             current_set: agenda.group.packages(attest::now()).nar,
             agenda,
             begun: Instant::now(),

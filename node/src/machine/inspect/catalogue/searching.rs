@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use eval::Mode;
 use protocol::{id::GroupId, name::Name};
 use serde::Serialize;
+use trust::group::catalogue::Offer;
 
 use super::Entry;
-use crate::machine::{Call, Project, Reach, Result};
+use crate::machine::{Call, Project, Reach, Result, results::catalogues::Offers};
 
 /// A built-in package or a release that [`Call::search`] has found.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Match {
     pub name: String,
     pub version: Option<Name>,
@@ -37,13 +38,15 @@ impl Match {
 /// Returns the packages that the members of the group build.
 pub fn group_packages(call: &Call) -> Result<Vec<Match>> {
     let Some(group) = call.machine.group()? else { return Ok(Vec::new()) };
-    let mut all = call.builtin_matches()?;
+    let all = call.builtin_matches()?;
+    let by_name = all.iter().flat_map(|package| {
+        package.aliases.iter().chain([&package.name]).map(move |name| (name, package))
+    });
+    let by_name = BTreeMap::from_iter(by_name);
+
     let describe = |attribute: &String| {
         let name = attribute.trim_matches('"').to_owned();
-        let known = all
-            .extract_if(.., |package| package.name == name || package.aliases.contains(&name))
-            .next();
-        known.unwrap_or(Match {
+        by_name.get(&name).copied().cloned().unwrap_or(Match {
             name,
             version: None,
             set: false,
@@ -51,7 +54,7 @@ pub fn group_packages(call: &Call) -> Result<Vec<Match>> {
             description: String::new(),
         })
     };
-    Ok(group.packages(attest::now()).attributes.iter().map(describe).collect())
+    Ok(call.with_list(group.packages(attest::now()))?.attributes.iter().map(describe).collect())
 }
 
 /// Returns the name or the alias of a built-in package that `word` may stand for.
@@ -67,7 +70,7 @@ impl Call {
     pub fn search(&self, words: &[String]) -> Result<Vec<Match>> {
         let mut found = self.builtin_matches()?;
         let store = self.machine.store()?;
-        let _connected = self.node(&store, Reach::Peers)?;
+        let _connected = self.for_results().node(&store, Reach::Peers)?;
         let trust = self.judgement(&store, None)?;
         for publisher in trust.voters().keys().map(|(_, name)| name).collect::<BTreeSet<_>>() {
             for published in self.machine.releases(&trust, publisher, None)?.newest() {
@@ -92,6 +95,12 @@ impl Call {
     }
 
     fn builtin_matches(&self) -> Result<Vec<Match>> {
+        if let Some(set) = self.for_results().set_of_project(&Project::builtin())?
+            && let Some(offers) = self.offers(&set)?
+        {
+            return Ok(catalogue_matches(offers));
+        }
+
         let mut all = self.index(&Project::builtin())?;
         let (_, list) = self.evaluate(&Project::builtin(), None, Mode::List)?;
         let mut versions: BTreeMap<String, String> =
@@ -116,4 +125,29 @@ impl Call {
         });
         Ok(found.collect())
     }
+}
+
+fn catalogue_matches(offers: Offers) -> Vec<Match> {
+    let mut aliases = BTreeMap::<String, Vec<String>>::new();
+    for (alias, offer) in &offers {
+        if let Some(name) = &offer.same_as {
+            aliases.entry(name.clone()).or_default().push(alias.clone());
+        }
+    }
+
+    let described = offers.into_iter().filter(|(_, offer)| {
+        offer.is_package || offer.version.is_some() || offer.description.is_some()
+    });
+    let to_match = |(name, offer): (String, Offer)| Match {
+        aliases: aliases.remove(&name).unwrap_or_default(),
+        // A name with a dot has quotes, which people do not search for.
+        name: name
+            .strip_prefix('"')
+            .and_then(|name| name.strip_suffix('"'))
+            .map_or(name.clone(), Into::into),
+        version: offer.version.and_then(|version| Name::new(version).ok()),
+        set: false,
+        description: offer.description.unwrap_or_default(),
+    };
+    described.map(to_match).collect()
 }

@@ -1,0 +1,186 @@
+//! A *briefing* is all that a user keeps of a member's long feed: its last report, and the entries from
+//! that report's signature on (SPEC §26.4). It is not in the journal, so no node relays it.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use protocol::{
+    evidence::Equivocation,
+    feed::Head,
+    format::Format,
+    id::{NarHash, bare},
+    key::AttesterKey,
+    output::Output,
+    statement::{Body, Signed},
+};
+use serde::{Deserialize, Serialize};
+use trust::{
+    limits::SUCCESSIONS_MAX,
+    results::{self, Encoded, Report, page},
+};
+
+/// Maximum number of missing entries that a user downloads instead of a briefing.
+pub const GAP_MAX: u64 = 64;
+
+/// Maximum number of entries in a briefing. A member signs a new report long before that.
+pub const TAIL_ENTRIES_MAX: u64 = 1024;
+
+const FORMAT: Format = Format { name: "briefing", version: 1 };
+
+/// The end of a feed, as one source offers it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Tail {
+    pub key: AttesterKey,
+    /// The number of entries that the source has announced.
+    pub len: u64,
+    /// The last entries. The list is empty if the source has not supplied them, or was not asked.
+    pub entries: Vec<Encoded>,
+}
+
+/// Consecutive entries of a feed, of which only the first signs a report.
+pub struct VerifiedTail(Vec<Signed>);
+
+pub struct Briefing {
+    pub report: Report,
+    pub page: Output,
+    /// The statement that signs the report, and all later entries.
+    pub tail: Vec<Signed>,
+    /// The statements of the report and of the tail that are no claims.
+    pub others: Vec<Signed>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    version: u64,
+    report: Report,
+    tail: Vec<Encoded>,
+}
+
+/// Returns the directory of the briefings. It is not in the cache, because a briefing keeps the sources
+/// from going back to an older one.
+pub fn directory(home: &Path) -> PathBuf {
+    home.join("briefings")
+}
+
+impl Tail {
+    /// Returns the entries from the last report on, if they are a valid part of the key's feed.
+    pub fn verify(&self) -> Option<VerifiedTail> {
+        let mut tail = Vec::new();
+        for entry in self.entries.iter().rev().take(TAIL_ENTRIES_MAX as usize) {
+            let signed = entry.verify().filter(|signed| signed.statement().attester == self.key)?;
+            if let Some(next) = tail.last() {
+                Head::after(&signed).follow(next).ok()?;
+            }
+
+            let is_first = results::signed_report(&signed.statement().body).is_some();
+            tail.push(signed);
+            if is_first {
+                tail.reverse();
+                return Some(VerifiedTail(tail));
+            }
+        }
+        None
+    }
+}
+
+impl VerifiedTail {
+    pub fn head(&self) -> Head {
+        Head::after(self.0.last().expect("a tail has the signature of its report"))
+    }
+
+    pub fn page(&self) -> Output {
+        results::signed_report(&self.0[0].statement().body).expect("the first entry signs a report")
+    }
+
+    pub fn successor(&self) -> Option<AttesterKey> {
+        successor(self.0.last()?)
+    }
+
+    /// Returns the proof of a fork, if these entries contradict some that are known.
+    pub fn contradiction(&self, known: &[Signed]) -> Option<Equivocation> {
+        let is_near =
+            |one: &Signed, other: &Signed| one.statement().seq.abs_diff(other.statement().seq) <= 1;
+        let pairs = self.0.iter().flat_map(|new| known.iter().map(move |old| (old, new)));
+        pairs
+            .filter(|(old, new)| is_near(old, new))
+            .find_map(|(old, new)| Equivocation::new(old.clone(), new.clone()).ok())
+    }
+
+    /// Adds the report, whose page is `archive`.
+    pub fn complete(self, archive: &[u8]) -> Option<Briefing> {
+        let report =
+            page::parse(archive).filter(|_| NarHash::from_archive(archive) == self.page().nar)?;
+        self.with_report(report)
+    }
+
+    fn with_report(self, report: Report) -> Option<Briefing> {
+        let first = self.0[0].statement();
+        let mut others = report.earlier_statements(first)?;
+        let is_claim =
+            |signed: &&Signed| matches!(signed.statement().body, Body::Built(_) | Body::Failed(_));
+        others.extend(self.0.iter().filter(|signed| !is_claim(signed)).cloned());
+        Some(Briefing { report, page: self.page(), tail: self.0, others })
+    }
+}
+
+impl Briefing {
+    /// A damaged file counts as missing, and the next round of requests replaces it.
+    pub fn load(home: &Path, key: &AttesterKey) -> Option<Self> {
+        let stored: Stored =
+            serde_json::from_slice(&fs::read(directory(home).join(bare(key))).ok()?).ok()?;
+        FORMAT.check(stored.version).ok()?;
+        Tail { key: *key, len: 0, entries: stored.tail }.verify()?.with_report(stored.report)
+    }
+
+    /// Returns the briefings of some keys and of their successors. `stored_successor` knows those whose
+    /// predecessor's feed is in the store.
+    pub fn load_all(
+        home: &Path,
+        keys: impl IntoIterator<Item = AttesterKey>,
+        stored_successor: impl Fn(&AttesterKey) -> Option<AttesterKey>,
+    ) -> Vec<Self> {
+        let mut all = Vec::new();
+        if !directory(home).exists() {
+            return all;
+        }
+
+        for mut key in keys {
+            for _ in 0..=SUCCESSIONS_MAX {
+                let briefing = Self::load(home, &key);
+                let next = stored_successor(&key).or_else(|| briefing.as_ref()?.successor());
+                all.extend(briefing);
+                let Some(next) = next else { break };
+                key = next;
+            }
+        }
+        all
+    }
+
+    pub fn save(&self, home: &Path) -> io::Result<()> {
+        let tail = self.tail.iter().map(Encoded::from).collect();
+        let stored = Stored { version: FORMAT.version, report: self.report.clone(), tail };
+        fs::create_dir_all(directory(home))?;
+        local::document::write(
+            &directory(home).join(bare(&self.head().attester())),
+            &serde_json::to_vec(&stored)?,
+        )
+    }
+
+    pub fn head(&self) -> Head {
+        Head::after(self.tail.last().expect("a tail has the signature of its report"))
+    }
+
+    pub fn successor(&self) -> Option<AttesterKey> {
+        successor(self.tail.last()?)
+    }
+}
+
+/// Returns the key that a succession names.
+fn successor(signed: &Signed) -> Option<AttesterKey> {
+    match signed.statement().body {
+        Body::Succeed { successor, .. } if !signed.is_unknown() => Some(successor),
+        _ => None,
+    }
+}

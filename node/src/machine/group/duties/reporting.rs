@@ -1,0 +1,85 @@
+//! Checks the entries of the other members, and signs this member's own report (SPEC §26.3, §26.6).
+
+use std::{
+    collections::BTreeSet,
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use protocol::id::GroupId;
+use store::Store;
+use trust::group::Document;
+
+use crate::machine::{
+    Call, Result,
+    results::{checking::FalseEntry, details::note_files},
+};
+
+/// Maximum time for which checks delay this member's own report.
+const CHECK_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// Interval at which the entries that could not be checked are tried again.
+const REVIEW_INTERVAL: Duration = Duration::from_mins(10);
+
+#[derive(Default)]
+pub struct Reporter {
+    /// The circumstances of the last complete step, and its time.
+    last: Option<(Circumstances, Instant)>,
+}
+
+#[derive(PartialEq)]
+struct Circumstances {
+    version: GroupId,
+    revision: Option<[u8; 32]>,
+    notes: BTreeSet<PathBuf>,
+    /// The number of the node's events, among which are the downloads of pages.
+    news: u64,
+}
+
+/// The result of one step.
+pub struct Reported {
+    pub false_entries: Vec<FalseEntry>,
+    pub has_more: bool,
+}
+
+impl Reporter {
+    /// Returns `None` if nothing has changed. The node's keeper downloads the pages, and `news` must grow
+    /// whenever it has.
+    pub fn step(&mut self, call: &Call, store: &Arc<Store>, news: u64) -> Result<Option<Reported>> {
+        let machine = &call.machine;
+        let own = machine.keys().attesters()?;
+        let Some(group) = machine
+            .group()?
+            .filter(Document::has_results)
+            .filter(|group| group.member(&own).is_some())
+        else {
+            return Ok(self
+                .last
+                .take()
+                .map(|_| Reported { false_entries: Vec::new(), has_more: false }));
+        };
+
+        let now = Circumstances {
+            version: group.id(),
+            revision: store.revision()?,
+            notes: note_files(store.home()),
+            news,
+        };
+        if self
+            .last
+            .as_ref()
+            .is_some_and(|(then, time)| *then == now && time.elapsed() < REVIEW_INTERVAL)
+        {
+            return Ok(None);
+        }
+
+        let checked = call.within_store().check_results(store, &own, CHECK_TIME_MAX)?;
+        // A key that cannot sign is a condition of its own.
+        if machine.keys().doubt()?.is_none() {
+            call.sign_results(store, || machine.unlock_silently(machine.key()?))?;
+            self.last = checked.is_complete.then(|| (now, Instant::now()));
+        }
+        Ok(Some(Reported { false_entries: checked.false_entries, has_more: !checked.is_complete }))
+    }
+}

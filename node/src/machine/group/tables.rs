@@ -1,0 +1,240 @@
+//! Takes the state of the group's packages from the members' tables, so that a node need not evaluate
+//! them. `survey.rs` evaluates those that the tables leave open.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use protocol::{id::NarHash, key::AttesterKey, output::Output};
+use store::Store;
+use trust::{
+    group::{Document, PackageSet, catalogue::Offer},
+    policy::Policy,
+    results::{
+        Details, Entry, table,
+        verdict::{Court, Support},
+    },
+};
+
+use super::upkeep::Package;
+use crate::machine::{
+    Call, Result,
+    results::{
+        catalogues::{self, Offers},
+        reports::Reports,
+    },
+};
+
+/// The things that the tables say about one attribute.
+pub(super) enum Signed {
+    Known(Package),
+    /// No entry has the attribute, in any set, so there is nothing to find.
+    Absent,
+    /// Only an evaluation can tell.
+    Open,
+}
+
+/// The entries of a catalogue or a table, as far as the store has its pages.
+pub(super) struct Parsed<T> {
+    pub(super) entries: BTreeMap<String, T>,
+    pub(super) pages: Vec<Output>,
+    pub(super) is_whole: bool,
+}
+
+/// The whole catalogues and tables of the last survey, by their first page.
+#[derive(Default)]
+pub(super) struct Memory {
+    catalogues: BTreeMap<Output, Arc<Parsed<Offer>>>,
+    tables: BTreeMap<Output, Arc<Parsed<Entry>>>,
+}
+
+/// The members' reports, with the pages that this store has.
+pub(super) struct Tables {
+    reports: Reports,
+    own: Vec<AttesterKey>,
+    earlier: Memory,
+    pub(super) memory: Memory,
+}
+
+impl Tables {
+    pub(super) fn new(
+        call: &Call,
+        store: &Arc<Store>,
+        group: &Document,
+        earlier: Memory,
+    ) -> Result<Self> {
+        let mut reports = Reports::new(&call.within_store().onlooker(group), store)?;
+        // The archives must still be there when the members return from a long holiday.
+        reports.trust = reports.trust.map_policy(Policy::ageless);
+        Ok(Self {
+            reports,
+            own: call.machine.keys().attesters()?,
+            earlier,
+            memory: Memory::default(),
+        })
+    }
+
+    pub(super) fn catalogue(&mut self, first: Output) -> Arc<Parsed<Offer>> {
+        let shelf = &self.reports.shelf;
+        let known =
+            self.earlier.catalogues.remove(&first).filter(|known| known.is_intact(&shelf.store));
+        let read =
+            || known.unwrap_or_else(|| Parsed::new(table::read(&|pages| shelf.load(pages), first)));
+        self.memory.catalogues.entry(first).or_insert_with(read).clone()
+    }
+
+    fn table(&mut self, first: Output) -> Arc<Parsed<Entry>> {
+        let shelf = &self.reports.shelf;
+        let known =
+            self.earlier.tables.remove(&first).filter(|known| known.is_intact(&shelf.store));
+        let read =
+            || known.unwrap_or_else(|| Parsed::new(table::read(&|pages| shelf.load(pages), first)));
+        self.memory.tables.entry(first).or_insert_with(read).clone()
+    }
+
+    /// Returns the pages of the members' reports.
+    pub(super) fn report_pages(&self) -> impl Iterator<Item = Output> {
+        self.reports.signatures.iter().filter_map(|signature| signature.page)
+    }
+
+    /// Returns the pages of all tables for a set, with the details of the names in its catalogue.
+    pub(super) fn pages(&mut self, set: &NarHash, offers: &Offers) -> BTreeSet<Output> {
+        let mut pages = BTreeSet::new();
+        for first in Vec::from_iter(self.reports.tables(set).map(|table| table.first)) {
+            let table = self.table(first);
+            pages.extend(&table.pages);
+            let named = table.entries.iter().filter(|(name, _)| offers.contains_key(*name));
+            pages.extend(named.map(|(_, entry)| entry.details));
+        }
+        pages
+    }
+
+    fn supports(&mut self, set: &NarHash, name: &str) -> Vec<Support> {
+        let firsts = Vec::from_iter(self.reports.tables(set).map(|table| table.first));
+        let parsed = Vec::from_iter(firsts.into_iter().map(|first| self.table(first)));
+        let tables = self.reports.tables(set).zip(parsed);
+        let support = tables.filter_map(|(table, parsed)| {
+            Some(Support::new(table.key, table.report, parsed.entries.get(name)?.clone()))
+        });
+        support.collect()
+    }
+
+    /// Returns `true` if a report that `is_wanted` has an entry in an attribute, for any set.
+    fn has_entry(&mut self, attribute: &str, is_wanted: impl Fn(&AttesterKey) -> bool) -> bool {
+        let signatures =
+            self.reports.signatures.iter().filter(|signature| is_wanted(&signature.key));
+        let reports = signatures.filter_map(|signature| signature.report.as_ref());
+        let firsts = Vec::from_iter(reports.flat_map(|report| report.tables.values().copied()));
+        firsts
+            .into_iter()
+            .any(|first| catalogues::within(&self.table(first).entries, attribute).next().is_some())
+    }
+
+    /// Returns a package if the entries accept it.
+    pub(super) fn accepted_package(
+        &mut self,
+        set: &PackageSet,
+        attribute: &str,
+        offer: &Offer,
+    ) -> Result<Signed> {
+        let supports = self.supports(&set.nar, attribute);
+        let is_voted = supports.iter().any(|support| self.is_own(support));
+
+        if Court::agreed_details(&supports).is_ok()
+            && let Ok(accepted) =
+                self.reports.accept(&set.nar, attribute.into(), offer, supports)?
+        {
+            return Ok(Signed::Known(Package {
+                is_accepted: true,
+                is_voted,
+                ..package(attribute, &accepted.details)
+            }));
+        }
+
+        // An unavailable report may have entries too.
+        let is_withheld =
+            self.reports.signatures.iter().any(|signature| signature.report.is_none());
+        Ok(if is_withheld || self.has_entry(attribute, |_| true) {
+            Signed::Open
+        } else {
+            Signed::Absent
+        })
+    }
+
+    /// Returns a package for which this member has an entry.
+    pub(super) fn own_package(&mut self, set: &PackageSet, attribute: &str) -> Signed {
+        let Some(catalogue) = set.catalogue() else { return Signed::Open };
+        let own =
+            self.supports(&set.nar, attribute).into_iter().find(|support| self.is_own(support));
+
+        if let Some(details) = own.and_then(|own| self.reports.details(own.entry.details).ok()) {
+            let offer = self
+                .catalogue(catalogue.page())
+                .entries
+                .get(attribute)
+                .cloned()
+                .unwrap_or_default();
+            let is_accepted =
+                matches!(self.accepted_package(set, attribute, &offer), Ok(Signed::Known(_)));
+            return Signed::Known(Package {
+                is_voted: true,
+                is_accepted,
+                ..package(attribute, &details)
+            });
+        }
+
+        // Most packages of a new set are unchanged, and users should not wait for those while others are
+        // built. A member without a report may have built everything under an earlier format.
+        let keys = self.own.clone();
+        let has_report = self
+            .reports
+            .signatures
+            .iter()
+            .any(|signature| keys.contains(&signature.key) && signature.report.is_some());
+        if !has_report && self.has_votes() || self.has_entry(attribute, |key| keys.contains(key)) {
+            Signed::Open
+        } else {
+            Signed::Absent
+        }
+    }
+
+    fn has_votes(&self) -> bool {
+        self.reports.shelf.store.realisations().is_ok_and(|mut built| built.next().is_some())
+    }
+
+    fn is_own(&self, support: &Support) -> bool {
+        self.own.contains(&support.key) && support.stands(self.reports.trust.key_statuses())
+    }
+}
+
+impl<T: serde::de::DeserializeOwned> Parsed<T> {
+    fn new(table::Contents { entries, pages, gap }: table::Contents) -> Arc<Self> {
+        let entries = entries
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, serde_json::from_value(value).ok()?)));
+        Arc::new(Self { entries: entries.collect(), pages, is_whole: gap.is_none() })
+    }
+
+    /// Reading the pages again brings a lost one back from the cache.
+    fn is_intact(&self, store: &Store) -> bool {
+        self.is_whole && self.pages.iter().all(|page| store.contains(&page.nar))
+    }
+}
+
+/// Returns the archives of a package with these steps.
+fn package(attribute: &str, details: &Details) -> Package {
+    let mut package = Package { attribute: attribute.into(), ..Package::default() };
+    for (index, step) in details.steps.iter().enumerate() {
+        let is_needed = step.is_read || index + 1 == details.steps.len();
+        if is_needed {
+            package.outputs.extend(step.outputs.values());
+        }
+        if step.is_fetch {
+            package.sources.extend(step.outputs.values());
+        } else if !is_needed {
+            package.steps.extend(step.outputs.values().map(|output| output.nar));
+        }
+    }
+    package
+}

@@ -1,0 +1,119 @@
+//! Gets a program of the group by the members' entries for its name, without its set (SPEC §26.5).
+
+use std::{sync::Arc, time::Instant};
+
+use bom::bill::Bill;
+use eval::{Evaluation, Root};
+use run::profile::Selection;
+use store::Store;
+use tracing::debug;
+
+use super::candidates::Candidate;
+use crate::{
+    machine::{
+        BuildOptions, Call, Package, Project, Result, label,
+        results::{details, reports::Accepted, shelf::Shelf},
+    },
+    realise::Event,
+    trails::{Basis, Trail},
+};
+
+/// A package whose output is in the store.
+pub struct Downloaded {
+    /// Garbage collection keeps the output while this is open.
+    pub store: Arc<Store>,
+    pub package: Package,
+    pub root: Root,
+    pub(super) bill: Bill,
+    pub(super) trail: Trail,
+}
+
+impl Call {
+    /// Returns `None` unless the entries accept the package.
+    pub(super) fn candidate_from_entries(&self, from: &Selection) -> Result<Option<Candidate>> {
+        let Some(accepted) = self.accepted_by_entries(&from.into(), &from.attribute)? else {
+            return Ok(None);
+        };
+        let Some(root) = details::to_root(&accepted.details, &from.attribute) else {
+            return Ok(None);
+        };
+
+        Ok(Some(Candidate {
+            from: from.clone(),
+            directory: self.set_place(&accepted.set),
+            implied: if from.file.is_none() { self.implied(&root)? } else { Vec::new() },
+            evaluation: Evaluation { roots: vec![root], ..Evaluation::default() },
+            release: None,
+            trusting: None,
+            is_from_entries: true,
+        }))
+    }
+
+    /// Returns `None` if the entries do not accept the package, or if its output does not arrive. The
+    /// whole graph then leads to the reason, or to a build.
+    #[doc(hidden)]
+    pub fn download_by_entries(
+        &self,
+        project: &Project,
+        attribute: &str,
+        options: &BuildOptions,
+    ) -> Result<Option<Downloaded>> {
+        if options.no_substitute || options.share {
+            return Ok(None);
+        }
+        let Some(accepted) = self.accepted_by_entries(project, attribute)? else { return Ok(None) };
+        let (Some(root), Some(output), Ok(bill)) = (
+            details::to_root(&accepted.details, attribute),
+            accepted.output(),
+            serde_json::from_value(accepted.details.bill.clone()),
+        ) else {
+            return Ok(None);
+        };
+
+        let store = self.machine.store()?;
+        if !store.contains(&output.nar) && !self.download_output(&store, &accepted, &root)? {
+            return Ok(None);
+        }
+        let package = Package {
+            label: label(&root),
+            name: root.name.clone(),
+            nar: output.nar,
+            main: root.main.clone(),
+        };
+        let Accepted { set, name, supports, details, .. } = accepted;
+        let trail = Trail::from_entries(&details, Basis { set, name, supports });
+        Ok(Some(Downloaded { store, package, root, bill, trail }))
+    }
+
+    fn download_output(
+        &self,
+        store: &Arc<Store>,
+        accepted: &Accepted,
+        root: &Root,
+    ) -> Result<bool> {
+        let (Some(output), Some(last), false) =
+            (accepted.output(), accepted.details.steps.last(), self.is_offline())
+        else {
+            return Ok(false);
+        };
+        let shelf = Shelf::new(self, store);
+        let suppliers = shelf.suppliers()?;
+
+        let observer = self.machine.frontend.building(&[label(root)]);
+        let tell = |event: Event<'_>| observer.on_event(&root.derivation, event);
+        let begun = Instant::now();
+        tell(Event::Began { name: &root.name, action: last.action, fetches: false });
+
+        let wanted = [(output.nar, output.size)].into();
+        let downloaded = self.block_on(
+            suppliers.download(&wanted, |done, total| tell(Event::Substituting { done, total })),
+        );
+        if let Ok(Ok(())) = downloaded {
+            tell(Event::Substituted(begun.elapsed()));
+        }
+        observer.on_end();
+        Ok(downloaded?
+            .inspect_err(|error| debug!(%error, "cannot download an accepted output"))
+            .is_ok())
+    }
+}

@@ -1,0 +1,201 @@
+//! Keeps only the last report of each long feed, for a user who needs no old votes (SPEC §26.4).
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use attest::{
+    agreement::Agreement,
+    briefing::{Briefing, Tail},
+    judgement::Excerpts,
+};
+use mirror::LightFeeds;
+use protocol::{
+    evidence::{Evidence, KeyProofs},
+    feed::Head,
+    id::ActionId,
+    key::AttesterKey,
+    statement::Signed,
+};
+use store::Store;
+use trust::ledger::ActionClaim;
+
+use super::shelf::Shelf;
+use crate::machine::{Call, Event, Result};
+
+/// The extent to which a machine knows the feeds that its sources have announced.
+pub(crate) enum Coverage {
+    WholeFeeds,
+    Briefings,
+    /// A briefing names a key whose feed has not been requested yet.
+    NewSuccessor,
+    /// A feed has no usable report, so its old entries are needed.
+    Insufficient,
+}
+
+/// The meaning of the entries that lie between a stored feed and its briefing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Gaps {
+    /// They may have a dissent about any action.
+    Doubted,
+    /// The caller takes from the reports whether they have one.
+    Reported,
+}
+
+/// The excerpts and the briefings that go beyond the feeds in a store.
+struct Briefed {
+    light: Arc<LightFeeds>,
+    briefings: Vec<Briefing>,
+    /// The voters whose claims count as unavailable.
+    doubted: Vec<AttesterKey>,
+    on_missing: Box<dyn Fn(&AttesterKey) + Send + Sync>,
+    gaps: Gaps,
+}
+
+impl Excerpts for Briefed {
+    fn feeds(&self) -> Vec<(Head, &[Signed])> {
+        let briefed = self.briefings.iter().map(|briefing| (briefing.head(), &briefing.others[..]));
+        briefed.chain(self.light.feeds()).collect()
+    }
+
+    fn claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
+        if self.gaps == Gaps::Reported {
+            return self.available_claims(action);
+        }
+        self.doubted.iter().for_each(&self.on_missing);
+        self.light.claims(action).filter(|_| self.doubted.is_empty())
+    }
+
+    fn available_claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
+        let is_about = |signed: &&Signed| {
+            ActionClaim::from_statement(signed).is_some_and(|claim| claim.action == *action)
+        };
+        let mut claims = self.light.available_claims(action).unwrap_or_default();
+        claims.extend(
+            self.briefings.iter().flat_map(|briefing| &briefing.tail).filter(is_about).cloned(),
+        );
+        Some(claims)
+    }
+}
+
+impl Call {
+    /// Returns a call that skips old votes if the members' reports can replace them. It shares its
+    /// sources with this call, which asks them again when it needs those votes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_results(&self) -> Self {
+        self.with(|request| request.is_for_results = true)
+    }
+
+    /// Returns `true` if this call skips old votes.
+    pub(crate) fn is_brief(&self) -> Result<bool> {
+        Ok(self.request.is_for_results && self.relies_on_results()?)
+    }
+
+    /// Returns `true` if this machine may take a package of its group from the members' entries.
+    pub(crate) fn relies_on_results(&self) -> Result<bool> {
+        let Some(group) = self.machine.group()?.filter(|group| group.has_results()) else {
+            return Ok(false);
+        };
+        if self.request.author.is_some() || self.machine.whole_config()?.full_graph {
+            return Ok(false);
+        }
+
+        // Other builders sign no reports, and their dissent counts too. A member has all votes anyway.
+        let own = self.machine.roster().read()?;
+        let has_outsider = own.iter().any(|(_, builder)| group.member(&[builder.key]).is_none());
+        Ok(!has_outsider && group.member(&self.machine.keys().attesters()?).is_none())
+    }
+
+    /// Returns the briefings of some keys and their successors, unless the store has all their entries.
+    pub(super) fn briefings(&self, store: &Store, keys: Vec<AttesterKey>) -> Result<Vec<Briefing>> {
+        let stored_successor = |key: &AttesterKey| attest::key_status(store, key).ok()?.successor();
+        let mut ahead = Vec::new();
+        for briefing in Briefing::load_all(store.home(), keys, stored_successor) {
+            let key = briefing.head().attester();
+            if briefing.head().len() > store.head(&key)?.len() && is_sound(store, &key)? {
+                ahead.push(briefing);
+            }
+        }
+        Ok(ahead)
+    }
+
+    /// Returns all that this machine knows of feeds beyond the store, or `None` without a group or a link.
+    pub(crate) fn excerpts(&self, store: &Store, gaps: Gaps) -> Result<Option<Arc<dyn Excerpts>>> {
+        let Some(mut light) = self.light_feeds(store)? else { return Ok(None) };
+        let Some(group) = self.machine.group_file().read()? else { return Ok(Some(light)) };
+        if gaps == Gaps::Reported {
+            // The reports tell of any dissent in the blocks that this machine lacks.
+            light = self.unattended().load_light_feeds(store, None)?;
+        }
+
+        let roster = self.attesters()?;
+        let mut briefings =
+            self.briefings(store, roster.iter().map(|(_, voter)| voter.key).collect())?;
+        let indexed = Vec::from_iter(light.feeds().into_iter().map(|(head, _)| head));
+        briefings.retain(|briefing| {
+            let own = briefing.head();
+            !indexed.iter().any(|head| head.attester() == own.attester() && head.len() >= own.len())
+        });
+        let doubted = briefings.iter().map(|briefing| briefing.head().attester()).collect();
+
+        // A former member may have approved its own removal.
+        let former = Agreement::read(store.home(), &group.chain)?.awaited_members(&group.chain);
+        briefings.extend(self.briefings(store, former.into_iter().collect())?);
+
+        let frontend = self.machine.frontend.clone();
+        let on_missing = Box::new(move |key: &AttesterKey| {
+            frontend.notify(Event::VotesUnavailable { key, name: roster.name_of(key) });
+        });
+        Ok(Some(Arc::new(Briefed { light, briefings, doubted, on_missing, gaps })))
+    }
+
+    /// Saves the longest valid one of each feed's tails, with its report.
+    pub(crate) fn keep_briefings(&self, store: &Arc<Store>, tails: &[Tail]) -> Result<Coverage> {
+        let shelf = Shelf::new(self, store);
+        let mut verified = Vec::from_iter(tails.iter().filter_map(Tail::verify));
+        verified.sort_by_key(|tail| std::cmp::Reverse(tail.head().len()));
+        // All reports take one round trip.
+        shelf.load(&Vec::from_iter(BTreeSet::from_iter(verified.iter().map(|tail| tail.page()))));
+
+        let mut coverage = Coverage::WholeFeeds;
+        for tail in verified {
+            let key = tail.head().attester();
+            let known = Briefing::load(store.home(), &key);
+            if let Some(fork) = known.as_ref().and_then(|known| tail.contradiction(&known.tail)) {
+                store.ingest([Evidence::Equivocation(fork)])?;
+            }
+            if known.is_some_and(|known| known.head().len() >= tail.head().len()) {
+                continue;
+            }
+
+            let page = Shelf::new(&self.offline(), store).load(&[tail.page()]).pop().flatten();
+            if let Some(briefing) = page.and_then(|archive| tail.complete(&archive)) {
+                briefing.save(store.home())?;
+                if briefing.successor().is_some() {
+                    coverage = Coverage::NewSuccessor;
+                }
+            }
+        }
+        if matches!(coverage, Coverage::NewSuccessor) {
+            return Ok(coverage);
+        }
+
+        for Tail { key, len, .. } in tails {
+            if store.head(key)?.len() >= *len {
+                continue;
+            }
+            let briefed =
+                Briefing::load(store.home(), key).map_or(0, |briefing| briefing.head().len());
+            if briefed < *len || !is_sound(store, key)? {
+                return Ok(Coverage::Insufficient);
+            }
+            coverage = Coverage::Briefings;
+        }
+        Ok(coverage)
+    }
+}
+
+/// Returns `false` if a thief may have signed a key's report, which could then invent early entries.
+fn is_sound(store: &Store, key: &AttesterKey) -> Result<bool> {
+    let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
+    Ok(proofs.revoked_since.is_none() && !proofs.has_equivocated)
+}

@@ -1,0 +1,259 @@
+//! Makes and reads the catalogue of a set: what the admins sign about each of its names (SPEC §26.2).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use eval::{Evaluation, Mode};
+use local::tree::Tree;
+use protocol::output::Output;
+use serde_json::{Value, json};
+use trust::{
+    group::{
+        Document, PackageSet,
+        catalogue::{Catalogue, Offer},
+    },
+    results::{
+        page::NewPages,
+        table::{self, Entries, Unavailable, Writer},
+    },
+};
+
+use super::shelf::Shelf;
+use crate::{
+    machine::{Call, Error, Project, Result, error::extra::ExtraError},
+    release::{self, PROJECT},
+    set_updates::Versions,
+};
+
+/// The usual number of names in one page.
+const PAGE_ENTRIES: usize = 128;
+
+/// Maximum depth of the objects whose packages a catalogue names.
+const NESTING_MAX: usize = 4;
+
+/// Maximum length of a description, in characters.
+const DESCRIPTION_CHARS_MAX: usize = 256;
+
+/// The entries of a catalogue, by their attributes.
+pub type Offers = BTreeMap<String, Offer>;
+
+/// A whole catalogue.
+pub(crate) struct Contents {
+    pub(crate) offers: Offers,
+    pub(crate) pages: Vec<Output>,
+}
+
+impl From<Unavailable> for Error {
+    fn from(page: Unavailable) -> Self {
+        ExtraError::NoCatalogue(page).into()
+    }
+}
+
+/// A later release may add fields, but an entry of another shape names nothing.
+pub(crate) fn parse_offers(entries: Entries) -> Offers {
+    entries
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, serde_json::from_value(value).ok()?)))
+        .collect()
+}
+
+/// Returns the attributes that the members build.
+pub(crate) fn built(offers: &Offers) -> impl Iterator<Item = &String> {
+    offers.iter().filter(|(_, offer)| offer.is_built).map(|(name, _)| name)
+}
+
+/// Returns `true` if a name is an attribute, or selects something in it.
+pub fn is_within(name: &str, attribute: &str) -> bool {
+    name.strip_prefix(attribute).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+/// Returns the items for an attribute, and for the names in it.
+pub(crate) fn within<'m, T>(
+    items: &'m BTreeMap<String, T>,
+    attribute: &'m str,
+) -> impl Iterator<Item = (&'m String, &'m T)> {
+    // No character lies between the dot and the slash.
+    let inner = items.range(format!("{attribute}.")..format!("{attribute}/"));
+    items.get_key_value(attribute).into_iter().chain(inner)
+}
+
+impl Shelf {
+    pub(crate) fn offer(
+        &self,
+        catalogue: Output,
+        name: &str,
+    ) -> Result<Option<Offer>, Unavailable> {
+        let found = table::find(&|pages| self.load(pages), &[(catalogue, name)]).remove(0)?;
+        Ok(found.and_then(|value| serde_json::from_value(value).ok()))
+    }
+
+    pub(crate) fn catalogue(&self, first: Output) -> Result<Contents, Unavailable> {
+        let table::Contents { entries, pages, gap } = table::read(&|pages| self.load(pages), first);
+        gap.map_or(Ok(Contents { offers: parse_offers(entries), pages }), Err)
+    }
+}
+
+#[doc(hidden)]
+impl Call {
+    /// Returns all entries of a set's catalogue, or `None` if it has none.
+    pub fn offers(&self, set: &PackageSet) -> Result<Option<Offers>> {
+        let Some(catalogue) = set.catalogue() else { return Ok(None) };
+        Ok(Some(Shelf::new(self, &self.machine.store()?).catalogue(catalogue.page())?.offers))
+    }
+
+    /// Returns a set with the list of the attributes that the members build, instead of its catalogue.
+    pub fn with_list(&self, set: &PackageSet) -> Result<PackageSet> {
+        let Some(offers) = self.offers(set)? else { return Ok(set.clone()) };
+        Ok(PackageSet { attributes: built(&offers).cloned().collect(), ..set.clone() })
+    }
+
+    /// Gets the files of a set, which a user needs only for the steps of a package.
+    pub fn download_set_of_group(&self, set: &PackageSet) -> Result<()> {
+        self.set_directory(set).map(drop)
+    }
+
+    /// Returns a version for display. A set whose catalogue is unavailable shows only its size.
+    pub fn with_lists(&self, version: &Document) -> Document {
+        let sets = version
+            .terms()
+            .packages
+            .iter()
+            .map(|set| self.with_list(set).unwrap_or_else(|_| set.clone()));
+        version.clone().with_lists(sets.collect())
+    }
+}
+
+impl Call {
+    /// Returns the entry for one name. Returns `None` if the set has no catalogue, if that lacks the name,
+    /// or if it is unavailable: the set itself can answer in each case.
+    pub(crate) fn offer(&self, set: &PackageSet, name: &str) -> Result<Option<Offer>> {
+        let Some(catalogue) = set.catalogue() else { return Ok(None) };
+        Ok(Shelf::new(self, &self.machine.store()?)
+            .offer(catalogue.page(), name)
+            .unwrap_or_default())
+    }
+
+    /// Returns `false` if the members are known not to build an attribute of a set.
+    pub(crate) fn may_be_built(&self, set: &PackageSet, attribute: &str) -> Result<bool> {
+        let Some(catalogue) = set.catalogue() else {
+            return Ok(set.attributes.iter().any(|name| name == attribute));
+        };
+        let offer = Shelf::new(self, &self.machine.store()?).offer(catalogue.page(), attribute);
+        Ok(offer.map_or(true, |offer| offer.is_some_and(|offer| offer.is_built)))
+    }
+
+    /// Returns the old and the new versions of the built packages whose entries differ.
+    pub(crate) fn changed_versions(&self, old: Catalogue, new: Catalogue) -> Result<[Versions; 2]> {
+        let shelf = Shelf::new(self, &self.machine.store()?);
+        let changed = table::compare(&|pages| shelf.load(pages), Some(old.page()), new.page())?;
+        Ok(changed.map(|entries| {
+            let built = parse_offers(entries).into_iter().filter(|(_, offer)| offer.is_built);
+            built.map(|(name, offer)| (name, offer.version)).collect()
+        }))
+    }
+
+    /// Stores and shares the catalogue of a set whose members build `attributes`.
+    pub(crate) fn make_catalogue(&self, tree: &Tree, attributes: &[String]) -> Result<Catalogue> {
+        let offers = self.evaluate_offers(tree, attributes)?;
+        let count = built(&offers).count() as u64;
+        let entries = offers.into_iter().map(|(name, offer)| (name, Some(json!(offer))));
+
+        let shelf = Shelf::new(&self.offline(), &self.machine.store()?);
+        let mut new = NewPages::default();
+        let mut writer =
+            Writer { load: &|pages| shelf.load(pages), page_entries: PAGE_ENTRIES, new: &mut new };
+        let first = writer.update(None, entries.collect())?;
+        shelf.keep(&new)?;
+        // This puts the pages into the cache.
+        shelf.catalogue(first)?;
+        Ok(Catalogue { nar: first.nar, size: first.size, count })
+    }
+
+    /// Fails if a catalogue grants a program some access that its set does not declare. An admin reviews
+    /// the set's sources, but another one may have made the catalogue.
+    pub(crate) fn check_catalogue(&self, set: &PackageSet) -> Result<()> {
+        let Some(signed) = self.offers(set)? else { return Ok(()) };
+        let attributes = Vec::from_iter(built(&signed).cloned());
+        let own = self.evaluate_offers(&self.tree_from_peers(set.archive())?, &attributes)?;
+
+        for (name, offer) in signed {
+            let declared = own.get(&name).cloned().unwrap_or_default();
+            if offer.same_as != declared.same_as
+                || !offer.access.iter().all(|permission| declared.access.contains(permission))
+            {
+                return Err(ExtraError::FalseCatalogue(name).into());
+            }
+        }
+        Ok(())
+    }
+
+    fn evaluate_offers(&self, tree: &Tree, attributes: &[String]) -> Result<Offers> {
+        let list = |attribute: &str| {
+            self.evaluate_request(&release::request(tree, attribute, Mode::List)?)
+        };
+        let mut offers = Offers::new();
+        add_listed(&mut offers, &list("")?);
+
+        // Objects are listed level by level. One that fails has no packages for the catalogue, and the
+        // members' builds report its error.
+        let mut open = BTreeSet::from_iter(
+            attributes.iter().filter(|name| !offers.contains_key(*name)).cloned(),
+        );
+        for _ in 0..NESTING_MAX {
+            for attribute in std::mem::take(&mut open) {
+                let listed = match list(&attribute) {
+                    Err(Error::Interrupted) => return Err(Error::Interrupted),
+                    listed => listed.unwrap_or_default(),
+                };
+                add_listed(&mut offers, &listed);
+                open.extend(
+                    listed
+                        .attributes
+                        .into_iter()
+                        .filter(|field| field.kind == "object")
+                        .map(|field| field.path),
+                );
+            }
+        }
+
+        for (name, entry) in self.index(&Project::at(tree.path.join(PROJECT)))? {
+            let name =
+                if offers.contains_key(&format!("{name:?}")) { format!("{name:?}") } else { name };
+            for alias in entry.aliases {
+                offers
+                    .entry(alias)
+                    .or_insert(Offer { same_as: Some(name.clone()), ..Offer::default() });
+            }
+            let offer = offers.entry(name).or_default();
+            offer.version = offer.version.take().or(entry.version);
+            offer.description =
+                offer.description.take().or(entry.description.as_deref().map(shorten));
+        }
+
+        for attribute in attributes {
+            offers.entry(attribute.clone()).or_default().is_built = true;
+        }
+        Ok(offers)
+    }
+}
+
+fn add_listed(offers: &mut Offers, listed: &Evaluation) {
+    for (attribute, package) in &listed.derivations.notes.packages {
+        let offer = Offer {
+            is_package: true,
+            version: package.version.clone(),
+            description: package.description.as_deref().map(shorten),
+            access: permissions(&package.access),
+            ..Offer::default()
+        };
+        offers.insert(attribute.clone(), offer);
+    }
+}
+
+/// Returns permissions in the form that catalogues and details have.
+pub(super) fn permissions(access: &access::Access) -> Vec<Value> {
+    access.iter().map(|permission| json!(permission)).collect()
+}
+
+fn shorten(description: &str) -> String {
+    description.chars().take(DESCRIPTION_CHARS_MAX).collect()
+}

@@ -1,0 +1,314 @@
+//! Compares the entries of the other members with their votes (SPEC §26.6). Users do not read those
+//! votes, so they rely on the members to notice an entry that its signer has made up.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use attest::key::KeyFile;
+use eval::Mode;
+use protocol::{
+    evidence::Evidence,
+    id::{ActionId, NarHash},
+    key::AttesterKey,
+    name::Name,
+    output::Output,
+    statement::{Body, Signed},
+};
+use serde::{Deserialize, Serialize};
+use store::{LookupError, Store};
+use trust::{
+    group::{Document, PackageSet},
+    ledger::Voters,
+    results::{
+        Details, Entry,
+        table::{self, Entries},
+        verdict::{Doubt, Support},
+    },
+};
+
+use super::{
+    details,
+    reports::{Reports, SignedTable},
+};
+use crate::machine::{Call, Error, Project, Result, notice::Notice};
+
+/// Time after which a command checks no further entry. The next one goes on from there.
+const COMMAND_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// An entry that its signer's votes, or the set, do not bear out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FalseEntry {
+    pub key: AttesterKey,
+    pub member: Name,
+    pub package: String,
+}
+
+/// The result of [`Call::check_results`].
+pub struct Checked {
+    pub false_entries: Vec<FalseEntry>,
+    /// `false` if the time was up before all available entries were checked.
+    pub is_complete: bool,
+}
+
+/// The state of the check of one table. It is in the cache, so that only new entries are checked.
+#[derive(Default, PartialEq, Clone, Serialize, Deserialize)]
+struct Progress {
+    /// The first page of the table as it was last read.
+    table: Option<Output>,
+    /// The number of the signer's retractions at that time. Another one can make any entry false.
+    retractions: usize,
+    unchecked: Entries,
+    wrong: BTreeSet<String>,
+}
+
+enum Finding {
+    True,
+    False,
+    /// The details of the entry have not arrived yet.
+    Unknown,
+}
+
+/// Returns the sets whose entries are checked: those that users take now, or will take.
+fn checked_sets(group: &Document) -> impl Iterator<Item = &PackageSet> {
+    group.terms().packages.iter().filter(|set| set.catalogue().is_some())
+}
+
+fn cache_key(store: &Store, key: &AttesterKey, set: &NarHash) -> String {
+    format!("checked entries {:?} {key} {set}", store.home())
+}
+
+fn progress(call: &Call, store: &Store, key: &AttesterKey, set: &NarHash) -> Progress {
+    let json = call.machine.cache().get(cache_key(store, key, set).as_bytes());
+    json.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+}
+
+/// Returns the false entries that earlier checks have found.
+pub fn known(call: &Call, store: &Arc<Store>) -> Result<Vec<FalseEntry>> {
+    let Some(group) = call.machine.group()?.filter(Document::has_results) else {
+        return Ok(Vec::new());
+    };
+    let statuses = attest::key_statuses(store, store.attesters()?)?;
+    let voters = Voters::new(group.members(), None, &statuses, attest::now());
+
+    let mut found = Vec::new();
+    for (key, member) in voters.keys() {
+        for set in checked_sets(&group) {
+            let wrong = progress(call, store, key, &set.nar).wrong.into_iter();
+            found.extend(wrong.map(|package| FalseEntry {
+                key: *key,
+                member: member.clone(),
+                package,
+            }));
+        }
+    }
+    Ok(found)
+}
+
+struct Checker<'c> {
+    call: &'c Call,
+    reports: Reports,
+    own: &'c [AttesterKey],
+    end: Instant,
+}
+
+impl Checker<'_> {
+    /// Adds the entries that a table has got since `progress` was saved.
+    fn catch_up(&self, mut progress: Progress, table: &SignedTable<'_>) -> Result<Progress> {
+        let shelf = &self.reports.shelf;
+        let load = |pages: &[Output]| shelf.load(pages);
+        let is_retraction = |item: &&Evidence| matches!(item, Evidence::Statement(signed) if matches!(signed.statement().body, Body::Retract { .. }));
+        let retractions =
+            shelf.store.key_evidence(&table.key)?.iter().filter(is_retraction).count();
+
+        if progress.table.is_some()
+            && progress.retractions == retractions
+            && let Ok([removed, added]) = table::compare(&load, progress.table, table.first)
+        {
+            progress.unchecked.retain(|name, _| !removed.contains_key(name));
+            progress.wrong.retain(|name| !removed.contains_key(name));
+            progress.unchecked.extend(added);
+            return Ok(Progress { table: Some(table.first), ..progress });
+        }
+
+        // A signer must not get rid of an accusation by withholding a page from its accuser.
+        let contents = table::read(&load, table.first);
+        let is_whole = contents.gap.is_none();
+        progress.wrong.retain(|name| !is_whole || contents.entries.contains_key(name));
+        Ok(Progress {
+            table: is_whole.then_some(table.first),
+            retractions,
+            unchecked: contents.entries,
+            ..progress
+        })
+    }
+
+    fn check_table(&self, set: &PackageSet, table: &SignedTable<'_>) -> Result<()> {
+        let store = &self.reports.shelf.store;
+        let before = progress(self.call, store, &table.key, &set.nar);
+        let mut progress = self.catch_up(before.clone(), table)?;
+
+        for (name, value) in progress.unchecked.clone() {
+            if Instant::now() >= self.end {
+                break;
+            }
+            match table
+                .support(value)
+                .map_or(Ok(Finding::False), |support| self.check(set, &name, &support))?
+            {
+                Finding::Unknown => continue,
+                Finding::True => _ = progress.wrong.remove(&name),
+                Finding::False => _ = progress.wrong.insert(name.clone()),
+            }
+            progress.unchecked.remove(&name);
+        }
+
+        if progress != before {
+            self.call.machine.cache().put(
+                cache_key(store, &table.key, &set.nar).as_bytes(),
+                &serde_json::to_vec(&progress).map_err(std::io::Error::other)?,
+            );
+        }
+        Ok(())
+    }
+
+    fn check(&self, set: &PackageSet, name: &str, support: &Support) -> Result<Finding> {
+        let Reports { trust, shelf, .. } = &self.reports;
+        // The signer's next report will take account of a retraction.
+        if !support.stands(trust.key_statuses()) {
+            return Ok(Finding::Unknown);
+        }
+        let details = match self.reports.details(support.entry.details) {
+            Ok(details) => details,
+            Err(Doubt::Withheld) => return Ok(Finding::Unknown),
+            Err(_) => return Ok(Finding::False),
+        };
+
+        let earlier_claims = |action: &ActionId| {
+            let is_earlier = |signed: &Signed| {
+                let claim = signed.statement();
+                support.keys.contains(&claim.attester)
+                    && (claim.attester != support.key || claim.seq < support.seq)
+            };
+            Ok::<_, LookupError>(
+                shelf.store.claims(action)?.into_iter().filter(is_earlier).collect::<Vec<_>>(),
+            )
+        };
+        // This machine does not follow the keys that the admins have replaced.
+        if support.claim(trust.voters()).is_none() {
+            return Ok(Finding::True);
+        }
+        let expected = Entry::from_votes(
+            support.entry.details,
+            &details.steps,
+            trust.key_statuses(),
+            earlier_claims,
+        )?;
+        let last_votes = details
+            .steps
+            .last()
+            .map(|last| earlier_claims(&last.action))
+            .transpose()?
+            .unwrap_or_default();
+        let is_voted = expected
+            .is_some_and(|expected| expected.has_proofs || !support.entry.has_proofs)
+            && support.entry.vote.verify().is_some_and(|vote| last_votes.contains(&vote));
+        if !is_voted {
+            return Ok(Finding::False);
+        }
+
+        let mut own = self.reports.supports(&set.nar, name).unwrap_or_default().into_iter();
+        if own.any(|own| self.own.contains(&own.key) && own.entry.details == support.entry.details)
+        {
+            return Ok(Finding::True);
+        }
+        self.compare_with_set(set, name, &details)
+    }
+
+    /// Checks that the set leads from a name to the steps of an entry, given their outputs.
+    fn compare_with_set(&self, set: &PackageSet, name: &str, claimed: &Details) -> Result<Finding> {
+        // After a dissent, the two evaluations may have read different outputs. The dispute itself
+        // already keeps users from the entry.
+        let disputed = BTreeSet::from_iter(self.reports.shelf.store.disputed_actions()?);
+        if claimed.steps.iter().any(|step| step.is_read && disputed.contains(&step.action)) {
+            return Ok(Finding::Unknown);
+        }
+
+        let evaluated = self
+            .call
+            .set_directory(set)
+            .and_then(|root| self.call.evaluate(&Project::at(root), Some(name), Mode::Build));
+        let evaluation = match evaluated {
+            Ok((_, evaluation)) => evaluation,
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
+            Err(error) if error.is_missing() => return Ok(Finding::False),
+            // This member's own build of the package will supply what the evaluation reads.
+            Err(_) => return Ok(Finding::Unknown),
+        };
+
+        let outputs =
+            BTreeMap::from_iter(claimed.steps.iter().map(|step| (step.action, &step.outputs)));
+        let expected = details::from_evaluation(&evaluation, |action, _| {
+            Ok(outputs.get(&action.id()).copied().cloned())
+        })?;
+        // The bill is left out, because another release may find further components.
+        let is_same = expected.is_some_and(|expected| {
+            expected.package == claimed.package && expected.steps == claimed.steps
+        });
+        Ok(if is_same { Finding::True } else { Finding::False })
+    }
+}
+
+impl Call {
+    /// Checks the others' entries as a command does, and warns of false ones.
+    pub(crate) fn warn_of_false_entries(
+        &self,
+        store: &Arc<Store>,
+        own: &[AttesterKey],
+    ) -> Result<()> {
+        for entry in self.check_results(store, own, COMMAND_TIME_MAX)?.false_entries {
+            self.machine.tell(Notice::FalseEntry(&entry));
+        }
+        Ok(())
+    }
+
+    /// Checks the others' entries, and then signs this member's report if one is due.
+    pub(crate) fn report_results(
+        &self,
+        store: &Arc<Store>,
+        unlock: impl FnOnce() -> Result<KeyFile>,
+    ) -> Result<()> {
+        self.warn_of_false_entries(store, &self.machine.keys().attesters()?)?;
+        self.sign_results(store, unlock)
+    }
+
+    /// Checks the new entries of all members but the one with the keys `own`, for about `time`. The store
+    /// must have their whole feeds.
+    #[doc(hidden)]
+    pub fn check_results(
+        &self,
+        store: &Arc<Store>,
+        own: &[AttesterKey],
+        time: Duration,
+    ) -> Result<Checked> {
+        let Some(group) = self.machine.group()?.filter(Document::has_results) else {
+            return Ok(Checked { false_entries: Vec::new(), is_complete: true });
+        };
+        let call = &self.onlooker(&group);
+        let checker =
+            Checker { call, reports: Reports::new(call, store)?, own, end: Instant::now() + time };
+
+        for set in checked_sets(&group) {
+            for table in checker.reports.tables(&set.nar).filter(|table| !own.contains(&table.key))
+            {
+                checker.check_table(set, &table)?;
+            }
+        }
+        Ok(Checked {
+            false_entries: known(call, store)?,
+            is_complete: Instant::now() < checker.end,
+        })
+    }
+}

@@ -1,0 +1,246 @@
+//! Finds the members' entries for a name, and asks [`trust::results::verdict`] whether they suffice.
+
+use std::sync::Arc;
+
+use attest::{judgement::TrustState, outline::Outline};
+use protocol::{evidence::KeyProofs, id::NarHash, key::AttesterKey, output::Output};
+use store::Store;
+use tracing::debug;
+use trust::{
+    group::{PackageSet, catalogue::Offer},
+    results::{
+        self, Details, Report, page, table,
+        verdict::{Court, Doubt, Signature, Support},
+    },
+    verdict::Verdict,
+};
+
+use super::{briefings::Gaps, shelf::Shelf};
+use crate::machine::{Call, Project, Result};
+
+/// The last reports of the members.
+pub(crate) struct Reports {
+    pub(crate) shelf: Shelf,
+    pub(crate) trust: TrustState,
+    pub(crate) signatures: Vec<Signature>,
+}
+
+/// A package that the members' entries accept.
+pub(crate) struct Accepted {
+    pub(crate) set: NarHash,
+    /// The name of the entries, which differs from the requested one if that is an alias.
+    pub(crate) name: String,
+    pub(crate) details: Details,
+    pub(crate) supports: Vec<Support>,
+    pub(crate) verdict: Verdict,
+}
+
+impl Accepted {
+    /// Returns the output with the program.
+    pub(crate) fn output(&self) -> Option<Output> {
+        let outputs = &self.details.steps.last()?.outputs;
+        run::program::choose_output(outputs, self.details.package.output.as_ref())
+            .map(|output| Output { nar: output.nar, size: output.size })
+    }
+}
+
+/// The outer error is a failure of this machine.
+pub(crate) type Judged = Result<Result<Accepted, Doubt>>;
+
+impl Reports {
+    /// Judges by the call's policy. Asks no source for news, but downloads pages unless the call is offline.
+    pub(crate) fn new(call: &Call, store: &Arc<Store>) -> Result<Self> {
+        let trust = call.judgement_despite(Gaps::Reported, store, None, &[])?;
+        let shelf = Shelf::new(call, store);
+        let keys = Vec::from_iter(trust.voters().keys().map(|(key, _)| *key));
+        let briefings = call.briefings(store, keys.clone())?;
+
+        let mut signatures = Vec::new();
+        let mut stored = Vec::new();
+        for key in keys {
+            let briefing = briefings.iter().find(|briefing| briefing.head().attester() == key);
+            let len = briefing.map_or(store.head(&key)?.len(), |briefing| briefing.head().len());
+            let status = trust.key_statuses().get(&key);
+            let counts = |seq| status.is_none_or(|status| status.invalidation(seq).is_none());
+
+            // The entries that this machine has not seen may have a later report.
+            let proven = KeyProofs::from_iter(&store.key_evidence(&key)?)
+                .head
+                .map_or(0, |head| head.entries());
+            if proven > len && counts(len) {
+                signatures.push(Signature { key, page: None, report: None });
+            } else if let Some(briefing) = briefing {
+                signatures.push(Signature {
+                    key,
+                    page: Some(briefing.page),
+                    report: Some(briefing.report.clone()),
+                });
+            } else {
+                let last = Outline::read(store, call.machine.cache(), &key)?.last_report;
+                stored.extend(last.filter(|signed| counts(signed.statement().seq)));
+            }
+        }
+
+        // A successor's report replaces that of its predecessor.
+        let has_signed = |key: AttesterKey| {
+            signatures.iter().any(|signature| signature.key == key)
+                || stored.iter().any(|signed| signed.statement().attester == key)
+        };
+        let successor = |key: &AttesterKey| trust.key_statuses().get(key)?.successor();
+        let replaced = Vec::from_iter(trust.voters().keys().map(|(key, _)| *key).filter(|key| {
+            std::iter::successors(successor(key), successor)
+                .take(trust::limits::SUCCESSIONS_MAX)
+                .any(has_signed)
+        }));
+        signatures.retain(|signature| !replaced.contains(&signature.key));
+        stored.retain(|signed| !replaced.contains(&signed.statement().attester));
+
+        let pages = Vec::from_iter(
+            stored.iter().filter_map(|signed| results::signed_report(&signed.statement().body)),
+        );
+        for ((signed, page), archive) in stored.iter().zip(&pages).zip(shelf.load(&pages)) {
+            let statement = signed.statement();
+            let report = archive.and_then(|archive| page::parse::<Report>(&archive));
+            let report = report.filter(|report| report.seq == statement.seq);
+            signatures.push(Signature { key: statement.attester, page: Some(*page), report });
+        }
+        Ok(Self { shelf, trust, signatures })
+    }
+
+    pub(crate) fn court(&self) -> Court<'_> {
+        self.trust.court(&self.signatures)
+    }
+
+    /// Returns each available report that has a table for a set, with its key and that table.
+    pub(crate) fn tables(&self, set: &NarHash) -> impl Iterator<Item = SignedTable<'_>> {
+        self.signatures.iter().filter_map(|signature| {
+            let report = signature.report.as_ref()?;
+            Some(SignedTable { key: signature.key, report, first: *report.tables.get(set)? })
+        })
+    }
+
+    /// Returns the entries of all members for a name.
+    pub(crate) fn supports(&self, set: &NarHash, name: &str) -> Result<Vec<Support>, Doubt> {
+        let wanted = Vec::from_iter(self.tables(set).map(|table| (table.first, name)));
+        let found = table::find(&|pages| self.shelf.load(pages), &wanted);
+
+        let mut supports = Vec::new();
+        for (table, entry) in self.tables(set).zip(found) {
+            if let Some(entry) = entry.map_err(|_| Doubt::Withheld)? {
+                supports.push(table.support(entry).ok_or(Doubt::Entries)?);
+            }
+        }
+        Ok(supports)
+    }
+
+    pub(crate) fn details(&self, page: Output) -> Result<Details, Doubt> {
+        page::parse(&self.shelf.load_details(page).ok_or(Doubt::Withheld)?).ok_or(Doubt::Entries)
+    }
+
+    /// Judges the package with a name, or with an alias.
+    pub(crate) fn judge(&self, set: &PackageSet, name: &str) -> Judged {
+        let find = || {
+            self.court().check()?;
+            let catalogue = set.catalogue().ok_or(Doubt::Catalogue)?.page();
+            // The pages of the catalogue and of the tables then take the same round trips.
+            let firsts = self.tables(&set.nar).map(|table| table.first).chain([catalogue]);
+            table::find(
+                &|pages| self.shelf.load(pages),
+                &Vec::from_iter(firsts.map(|first| (first, name))),
+            );
+
+            let offer = |name: &str| {
+                self.shelf
+                    .offer(catalogue, name)
+                    .map_err(|_| Doubt::Withheld)?
+                    .ok_or(Doubt::Catalogue)
+            };
+            let name = offer(name)?.same_as.unwrap_or_else(|| name.into());
+            Ok((offer(&name)?, self.supports(&set.nar, &name)?, name))
+        };
+
+        match find() {
+            Ok((offer, supports, name)) => self.accept(&set.nar, name, &offer, supports),
+            Err(doubt) => Ok(Err(doubt)),
+        }
+    }
+
+    /// Judges a package by entries that have been found.
+    pub(crate) fn accept(
+        &self,
+        set: &NarHash,
+        name: String,
+        offer: &Offer,
+        supports: Vec<Support>,
+    ) -> Judged {
+        let details = match Court::agreed_details(&supports).and_then(|page| self.details(page)) {
+            Ok(details) => details,
+            Err(doubt) => return Ok(Err(doubt)),
+        };
+
+        let mut known = Vec::new();
+        for step in &details.steps {
+            // This machine's own execution stands, even against a quorum.
+            if self
+                .trust
+                .own_execution(&step.action)?
+                .is_some_and(|own| own.outputs != step.outputs)
+            {
+                return Ok(Err(Doubt::Dispute(step.action)));
+            }
+            known.extend(self.trust.known_claims(&step.action)?);
+        }
+
+        let verdict = self.court().accept(offer, &supports, &details, &known);
+        Ok(verdict.map(|verdict| Accepted { set: *set, name, details, supports, verdict }))
+    }
+}
+
+/// A member's table for one set.
+pub(crate) struct SignedTable<'t> {
+    pub(crate) key: AttesterKey,
+    pub(crate) report: &'t Report,
+    pub(crate) first: Output,
+}
+
+impl SignedTable<'_> {
+    /// Returns `None` for a malformed entry.
+    pub(crate) fn support(&self, entry: serde_json::Value) -> Option<Support> {
+        Some(Support::new(self.key, self.report, serde_json::from_value(entry).ok()?))
+    }
+}
+
+impl Call {
+    /// Returns a package of the group, if the members' entries accept it. Otherwise, the caller must
+    /// evaluate the set, and resolve the whole graph.
+    pub(crate) fn accepted_by_entries(
+        &self,
+        project: &Project,
+        attribute: &str,
+    ) -> Result<Option<Accepted>> {
+        if self.request.reading.no_substitute || self.machine.group()?.is_none() {
+            return Ok(None);
+        }
+        let call = self.for_results();
+        let Some(set) = call.set_of_project(project)? else { return Ok(None) };
+        if set.catalogue().is_none() || !call.relies_on_results()? {
+            return Ok(None);
+        }
+
+        let store = self.machine.store()?;
+        call.ask_mirrors(&store)?;
+        // The whole graph explains an invalid policy, a lapsed group, and a quorum with a proved cheat.
+        let Ok(reports) = call.check_quorum(&store).and_then(|()| Reports::new(&call, &store))
+        else {
+            return Ok(None);
+        };
+        if !reports.trust.cheats()?.is_empty() {
+            return Ok(None);
+        }
+
+        let judged = reports.judge(&set, attribute)?;
+        Ok(judged
+            .inspect_err(|doubt| debug!(attribute, ?doubt, "the members' entries do not suffice"))
+            .ok())
+    }
+}

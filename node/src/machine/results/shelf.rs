@@ -1,0 +1,147 @@
+//! Downloads and stores the pages of catalogues and reports.
+
+use std::{cell::OnceCell, collections::BTreeMap, sync::Arc};
+
+use protocol::{id::NarHash, output::Output};
+use serde::de::DeserializeOwned;
+use store::{
+    LookupError, Store,
+    stock::{Role, Stock},
+};
+use tracing::debug;
+use trust::results::page::{self, NewPages};
+
+use crate::{
+    machine::{Call, LocalNode, Reach, Result},
+    supplier::Suppliers,
+};
+
+/// The pages that a call can get. An offline call has only those on this machine.
+pub(crate) struct Shelf {
+    call: Call,
+    pub(crate) store: Arc<Store>,
+    sources: OnceCell<Sources>,
+}
+
+struct Sources {
+    suppliers: Suppliers,
+    _temporary_node: Option<LocalNode>,
+}
+
+fn cache_key(nar: &NarHash) -> String {
+    format!("page {nar}")
+}
+
+impl Shelf {
+    pub(crate) fn new(call: &Call, store: &Arc<Store>) -> Self {
+        Self { call: call.clone(), store: store.clone(), sources: OnceCell::new() }
+    }
+
+    /// Returns pages of tables and reports. The cache has a second copy of each, because the group could
+    /// not even list its packages after all stores had lost one.
+    pub(crate) fn load(&self, pages: &[Output]) -> Vec<Option<Vec<u8>>> {
+        let cache = self.call.machine.cache();
+        let cached = Vec::from_iter(pages.iter().map(|page| {
+            let archive = cache.get(cache_key(&page.nar).as_bytes())?;
+            if !self.store.contains(&page.nar)
+                && let Err(error) = self.add(&archive)
+            {
+                debug!(%error, "cannot restore a page");
+            }
+            Some(archive)
+        }));
+
+        let uncached = pages.iter().zip(&cached).filter(|(_, cached)| cached.is_none());
+        self.download(uncached.map(|(page, _)| *page));
+
+        let from_store = |page: &Output| {
+            let archive = self.stored(page)?;
+            cache.put(cache_key(&page.nar).as_bytes(), &archive);
+            self.mark(&page.nar);
+            Some(archive)
+        };
+        pages.iter().zip(cached).map(|(page, cached)| cached.or_else(|| from_store(page))).collect()
+    }
+
+    /// Like [`Shelf::load`], for one page with a known type.
+    pub(crate) fn read<T: DeserializeOwned>(&self, page: Output) -> Option<T> {
+        page::read(&|pages| self.load(pages), page)
+    }
+
+    /// Returns the page with the details of an entry. A member can make that again from its votes.
+    pub(crate) fn load_details(&self, page: Output) -> Option<Vec<u8>> {
+        self.download([page]);
+        self.stored(&page).inspect(|_| self.mark(&page.nar))
+    }
+
+    /// Stores and shares new pages.
+    pub(crate) fn keep(&self, new: &NewPages) -> Result<()> {
+        new.0.values().try_for_each(|archive| self.add(archive))
+    }
+
+    fn add(&self, archive: &[u8]) -> Result<()> {
+        let nar = NarHash::from_archive(archive);
+        if !self.store.contains(&nar) {
+            self.store
+                .add_archive(archive, Some(nar), archive.len() as u64)
+                .map_err(std::io::Error::other)?;
+        }
+        self.mark(&nar);
+        Ok(self.store.share(None, [&nar]).map_err(LookupError::from)?)
+    }
+
+    /// Lets a node evict a page once no current report leads to it. Without a mark, it merely stays.
+    fn mark(&self, nar: &NarHash) {
+        let _ = Stock::new(self.store.home()).add(Role::Step, [*nar]);
+    }
+
+    /// A lying member could name a private archive, or a large one.
+    fn stored(&self, page: &Output) -> Option<Vec<u8>> {
+        if !self.store.contains(&page.nar) || !self.store.is_shared_nar(&page.nar) {
+            return None;
+        }
+
+        let archive = self.store.open_nar(&page.nar).ok();
+        if archive.as_ref().is_some_and(|archive| archive.size() > page::BYTES_MAX) {
+            return None;
+        }
+        let intact = archive.filter(|archive| NarHash::from_archive(archive.bytes()) == page.nar);
+        if intact.is_none() {
+            let moved = self.store.quarantine_if_damaged(&page.nar);
+            debug!(nar = %page.nar, ?moved, "a page is damaged");
+        }
+        Some(intact?.bytes().into())
+    }
+
+    /// A page that does not arrive counts as withheld, whatever the cause.
+    fn download(&self, pages: impl IntoIterator<Item = Output>) {
+        let is_wanted =
+            |page: &Output| page.size <= page::BYTES_MAX && !self.store.contains(&page.nar);
+        let missing = BTreeMap::from_iter(
+            pages.into_iter().filter(is_wanted).map(|page| (page.nar, page.size)),
+        );
+        if missing.is_empty() || self.call.is_offline() {
+            return;
+        }
+
+        let downloaded = self
+            .suppliers()
+            .and_then(|suppliers| self.call.block_on(suppliers.download(&missing, |_, _| {})));
+        if !matches!(downloaded, Ok(Ok(()))) {
+            debug!(?downloaded, "cannot download all pages");
+        }
+    }
+
+    /// Connects to the sources, unless that has been done.
+    pub(crate) fn suppliers(&self) -> Result<&Suppliers> {
+        if let Some(sources) = self.sources.get() {
+            return Ok(&sources.suppliers);
+        }
+        let (node, temporary_node) = self.call.for_results().node(&self.store, Reach::Peers)?;
+        let suppliers = self.call.suppliers(&self.store, node.as_ref())?;
+        Ok(&self
+            .sources
+            .get_or_init(|| Sources { suppliers, _temporary_node: temporary_node })
+            .suppliers)
+    }
+}

@@ -1,0 +1,370 @@
+//! Signs a member's report whenever its results, its disputes or its accusations change (SPEC §26.3).
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use attest::{briefing::GAP_MAX, key::KeyFile, outline::Outline};
+use mirror::{Destination, diskless, pages::PagePush, push};
+use protocol::{
+    evidence::Evidence,
+    id::{ActionId, NarHash},
+    key::AttesterKey,
+    output::Output,
+    statement::{Body, Signed},
+};
+use serde_json::{Value, json};
+use store::{LookupError, Store};
+use trust::{
+    group::Document,
+    key_status::KeyStatuses,
+    ledger::{ActionClaim, ExclusionReason, Voters},
+    results::{
+        self, DISPUTED_MAX, Details, Encoded, Entry, Report,
+        page::{self, NewPages},
+        table::{self, Writer},
+    },
+};
+
+use super::{
+    checking,
+    details::{self, Note},
+    shelf::Shelf,
+};
+use crate::machine::{Call, Reach, Result};
+
+/// Number of replaced sets whose tables stay in a report, because projects are likely to have pinned them.
+pub(crate) const RECENT_SETS: usize = 3;
+
+/// The usual number of entries in one page of a table.
+const PAGE_ENTRIES: usize = 8;
+
+/// Number of entries after which a report is signed again, because users download all of them.
+const TAIL_ENTRIES_DUE: u64 = 128;
+
+type Changes = BTreeMap<String, Option<Value>>;
+
+/// A report that is ready to be signed as the next entry of its feed.
+struct Draft {
+    statement: Body,
+    report: Output,
+    pages: NewPages,
+    /// `true` if the last report, or one of its tables, could not be read.
+    has_lost_entries: bool,
+}
+
+/// Makes the next report of one key.
+struct Drafter<'d> {
+    call: &'d Call,
+    shelf: Shelf,
+    group: &'d Document,
+    /// The member's keys, with the signing one last.
+    keys: Vec<AttesterKey>,
+    statuses: KeyStatuses,
+    /// The entries of the signing key that the store lacks.
+    unstored: &'d [Signed],
+    unstored_claims: BTreeMap<ActionId, Vec<Signed>>,
+    pages: NewPages,
+    /// The files of the notes that need not be read again.
+    used_notes: Vec<PathBuf>,
+    has_lost_entries: bool,
+}
+
+/// Returns the file that tells a member's node to note all its finished packages again.
+pub(crate) fn loss_mark(home: &Path) -> PathBuf {
+    home.join("entries.lost")
+}
+
+impl<'d> Drafter<'d> {
+    /// Returns `None` unless `key` is the current key of a member.
+    fn new(
+        call: &'d Call,
+        store: &Arc<Store>,
+        group: &'d Document,
+        key: AttesterKey,
+        unstored: &'d [Signed],
+    ) -> Result<Option<Self>> {
+        let mut statuses = attest::key_statuses(store, store.attesters()?)?;
+        let mut unstored_claims = BTreeMap::<_, Vec<_>>::new();
+        for signed in unstored {
+            statuses.apply(&Evidence::Statement(signed.clone()));
+            if let Some(claim) = ActionClaim::from_statement(signed) {
+                unstored_claims.entry(claim.action).or_default().push(signed.clone());
+            }
+        }
+
+        let voters = Voters::new(group.members(), None, &statuses, attest::now());
+        let keys = voters.name_of(&key).map(|member| voters.keys_of(member)).unwrap_or_default();
+        Ok((keys.last() == Some(&key)).then(|| Self {
+            call,
+            shelf: Shelf::new(call, store),
+            group,
+            keys,
+            statuses,
+            unstored,
+            unstored_claims,
+            pages: NewPages::default(),
+            used_notes: Vec::new(),
+            has_lost_entries: false,
+        }))
+    }
+
+    fn key(&self) -> AttesterKey {
+        *self.keys.last().expect("the signing key is the last")
+    }
+
+    fn outline(&self, key: &AttesterKey) -> Result<Outline> {
+        let mut outline = Outline::read(&self.shelf.store, self.call.machine.cache(), key)?;
+        self.unstored
+            .iter()
+            .filter(|_| *key == self.key())
+            .for_each(|signed| outline.add(signed.clone()));
+        Ok(outline)
+    }
+
+    /// Returns `None` if the last report still says everything.
+    fn draft(&mut self) -> Result<Option<Draft>> {
+        let mut signature = None;
+        for key in &self.keys {
+            signature = self.outline(key)?.last_report.or(signature);
+        }
+        let signature = signature.as_ref().map(Signed::statement);
+        let last = signature
+            .and_then(|signed| self.shelf.read::<Report>(results::signed_report(&signed.body)?));
+        self.has_lost_entries = signature.is_some() && last.is_none();
+
+        // A retraction or another list of keys can take the votes from under an entry.
+        let stands = signature.zip(last.as_ref()).is_some_and(|(signed, last)| {
+            let status = self.statuses.get(&signed.attester);
+            last.seq == signed.seq
+                && last.keys == self.keys
+                && status.is_none_or(|key| !key.has_retracted_after(signed.seq))
+        });
+        let last = last.unwrap_or_default();
+
+        let report = Report {
+            seq: self.shelf.store.head(&self.key())?.len() + self.unstored.len() as u64,
+            keys: self.keys.clone(),
+            tables: self.tables(&last.tables, stands)?,
+            disputed: self.disputed()?,
+            accused: checking::known(self.call, &self.shelf.store)?
+                .into_iter()
+                .map(|entry| entry.key)
+                .collect(),
+            statements: results::lasting(self.group, &self.outline(&self.key())?.others)
+                .into_iter()
+                .map(Encoded::from)
+                .collect(),
+        };
+
+        let is_due = if signature.is_none() {
+            // Users download a short feed anyway.
+            !report.tables.is_empty() || !report.accused.is_empty() || report.seq > GAP_MAX
+        } else {
+            let has_news = report.tables != last.tables
+                || report.disputed != last.disputed
+                || report.accused != last.accused;
+            !stands || has_news || report.seq > last.seq + TAIL_ENTRIES_DUE
+        };
+        if !is_due {
+            return Ok(None);
+        }
+
+        let page = self.pages.add(&report);
+        Ok(Some(Draft {
+            statement: results::statement(self.group, page),
+            report: page,
+            pages: std::mem::take(&mut self.pages),
+            has_lost_entries: self.has_lost_entries,
+        }))
+    }
+
+    /// Returns the tables with the noted packages. Unless the `old` ones still stand, checks all entries.
+    fn tables(
+        &mut self,
+        old: &BTreeMap<NarHash, Output>,
+        stand: bool,
+    ) -> Result<BTreeMap<NarHash, Output>> {
+        let sets = self
+            .call
+            .known_sets()?
+            .into_iter()
+            .take(1 + RECENT_SETS)
+            .chain(self.group.terms().packages.clone());
+        let mut changes = BTreeMap::from_iter(sets.map(|set| (set.nar, Changes::new())));
+
+        for (set, changes) in &mut changes {
+            if let Some(first) = old.get(set).filter(|_| !stand) {
+                *changes = self.entries_that_stand(*first)?;
+            }
+        }
+        for file in details::note_files(self.shelf.store.home()) {
+            let note = Note::read(&file);
+            if let Some(note) = note
+                && let Some(changes) = changes.get_mut(&note.set)
+            {
+                let page = self.pages.add(&note.details);
+                // The votes may be signed later, for example once the key is unlocked.
+                let Some(entry) = self.entry(page, &note.details)? else {
+                    self.pages.0.remove(&page.nar);
+                    continue;
+                };
+                if page.size <= page::BYTES_MAX {
+                    changes.insert(note.name, Some(entry));
+                }
+            }
+            self.used_notes.push(file);
+        }
+
+        let mut tables = BTreeMap::new();
+        for (set, changes) in changes {
+            let old = old.get(&set).copied().filter(|_| stand);
+            let first = if changes.is_empty() { old } else { Some(self.update(old, changes)?) };
+            tables.extend(first.map(|first| (set, first)));
+        }
+        Ok(tables)
+    }
+
+    /// Applies changes to a table, or to an empty one if that is lost.
+    fn update(&mut self, first: Option<Output>, changes: Changes) -> Result<Output> {
+        let mut writer = Writer {
+            load: &|pages| self.shelf.load(pages),
+            page_entries: PAGE_ENTRIES,
+            new: &mut self.pages,
+        };
+        let updated = writer.update(first, changes.clone());
+        self.has_lost_entries |= updated.is_err();
+        Ok(updated.or_else(|_| writer.update(None, changes))?)
+    }
+
+    /// Returns the entries of a table that the votes still bear out.
+    fn entries_that_stand(&mut self, first: Output) -> Result<Changes> {
+        let contents = table::read(&|pages| self.shelf.load(pages), first);
+        let mut changes = Changes::new();
+        for (name, value) in contents.entries {
+            let page = serde_json::from_value::<Entry>(value).ok().map(|entry| entry.details);
+            let details =
+                page.and_then(|page| page::parse::<Details>(&self.shelf.load_details(page)?));
+            let entry =
+                page.zip(details).map(|(page, details)| self.entry(page, &details)).transpose()?;
+            changes.insert(name, entry.flatten());
+        }
+
+        self.has_lost_entries |= contents.gap.is_some();
+        Ok(changes)
+    }
+
+    fn entry(&self, page: Output, details: &Details) -> Result<Option<Value>> {
+        let claims = |action: &ActionId| {
+            let mut claims = self.shelf.store.claims(action)?;
+            claims.extend(self.unstored_claims.get(action).into_iter().flatten().cloned());
+            claims.retain(|signed| self.keys.contains(&signed.statement().attester));
+            claims.sort_by_key(|signed| {
+                self.keys.iter().position(|key| *key == signed.statement().attester)
+            });
+            Ok::<_, LookupError>(claims)
+        };
+        Ok(Entry::from_votes(page, &details.steps, &self.statuses, claims)?
+            .map(|entry| json!(entry)))
+    }
+
+    /// Returns the actions for which the members have signed different outputs.
+    fn disputed(&self) -> Result<Option<BTreeSet<ActionId>>> {
+        let store = &self.shelf.store;
+        let voters = Voters::new(self.group.members(), None, &self.statuses, attest::now());
+        let mut disputed = BTreeSet::new();
+
+        for action in
+            store.disputed_actions()?.into_iter().chain(self.unstored_claims.keys().copied())
+        {
+            let stored = store.claims(&action)?;
+            let all = stored.iter().chain(self.unstored_claims.get(&action).into_iter().flatten());
+            let all = Vec::from_iter(all.filter_map(ActionClaim::from_statement));
+            let claims = voters.claims(&action, None, &all, None);
+
+            let sides = BTreeSet::from_iter(claims.votes().map(|(_, vote)| &vote.outputs));
+            if sides.len() > 1
+                || claims
+                    .excluded
+                    .iter()
+                    .any(|claim| claim.reason == ExclusionReason::Contradiction)
+            {
+                disputed.insert(action);
+            }
+        }
+        Ok((disputed.len() <= DISPUTED_MAX).then_some(disputed))
+    }
+
+    fn remove_used_notes(&self) -> Result<()> {
+        Ok(self.used_notes.iter().try_for_each(|file| local::cache::remove(file))?)
+    }
+}
+
+impl Call {
+    /// Signs a report with this machine's key, if it is a member's and one is due. `unlock` is called
+    /// only then.
+    #[doc(hidden)]
+    pub fn sign_results(
+        &self,
+        store: &Arc<Store>,
+        unlock: impl FnOnce() -> Result<KeyFile>,
+    ) -> Result<()> {
+        let group = self.machine.group()?.filter(Document::has_results);
+        let Some((group, key)) = group.zip(self.machine.keys().attester()?) else { return Ok(()) };
+        let local = self.unattended().within_store();
+
+        let Some(mut trial) = Drafter::new(&local, store, &group, key, &[])? else { return Ok(()) };
+        if trial.draft()?.is_none() {
+            return trial.remove_used_notes();
+        }
+        let attester = self.attester(unlock()?, Reach::Peers);
+        attester.check(store)?;
+
+        // A report speaks for all entries before its own, so no vote may come in between.
+        let _protected = store.inhibit_gc().map_err(LookupError::from)?;
+        let _signing = store.lock_signing().map_err(LookupError::from)?;
+        let Some(mut drafter) = Drafter::new(&local, store, &group, key, &[])? else {
+            return Ok(());
+        };
+        if let Some(draft) = drafter.draft()? {
+            drafter.shelf.keep(&draft.pages)?;
+            drafter.shelf.load(&[draft.report]);
+            attester.append(store, draft.statement)?;
+            if draft.has_lost_entries {
+                std::fs::write(loss_mark(store.home()), [])?;
+            }
+        }
+        drafter.remove_used_notes()
+    }
+
+    /// Like [`Call::sign_results`], for a builder without a disk whose votes its home has just got. The
+    /// pages repeat signatures that may never be published, so they must not enter the store either.
+    pub(crate) fn sign_results_at_home(
+        &self,
+        store: &Arc<Store>,
+        home: &Arc<Destination>,
+        key: KeyFile,
+    ) -> Result<()> {
+        let Some(group) = self.machine.group()?.filter(Document::has_results) else {
+            return Ok(());
+        };
+        let attester = key.attester();
+        let (to, known) = (home.clone(), store.clone());
+        let unstored =
+            self.block_on_thread(move || diskless::unstored_entries(&to, &known, attester))??;
+
+        let Some(mut drafter) = Drafter::new(self, store, &group, attester, &unstored)? else {
+            return Ok(());
+        };
+        let Some(draft) = drafter.draft()? else { return Ok(()) };
+
+        let (to, store) = (home.clone(), store.clone());
+        Ok(self.block_on_thread(move || {
+            PagePush { to: &to, store: &store, unstored: &draft.pages }.report(draft.report)?;
+            let (_, ends) = diskless::sign_with(&to, &store, &key, &[draft.statement])?;
+            push::feeds(&to, &store, [], ends, usize::MAX)
+        })??)
+    }
+}
