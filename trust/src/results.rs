@@ -8,6 +8,7 @@
 //! A user who compares the members' entries for one name thus needs no set, no evaluation and no old
 //! vote. `verdict.rs` decides whether the entries suffice. If not, the user resolves the whole graph.
 
+pub mod lookup;
 pub mod page;
 pub mod table;
 pub mod verdict;
@@ -25,7 +26,11 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{group::Document, key_status::KeyStatuses};
+use crate::{
+    group::Document,
+    key_status::KeyStatuses,
+    ledger::{ActionClaim, ExclusionReason, Voters},
+};
 
 /// The name of the releases that sign a report.
 const STATEMENT: &str = "assize-results";
@@ -169,6 +174,20 @@ pub fn lasting<'s>(group: &Document, others: &'s [Signed]) -> Vec<&'s Signed> {
     let mut kept = Vec::from_iter(others.iter().rev().filter(|signed| lasts(signed)));
     kept.reverse();
     kept
+}
+
+/// Returns `true` if a report must list an action as disputed, given the known statements about it.
+pub fn is_disputed<'s>(
+    voters: &Voters,
+    action: &ActionId,
+    statements: impl IntoIterator<Item = &'s Signed>,
+) -> bool {
+    let all = Vec::from_iter(statements.into_iter().filter_map(ActionClaim::from_statement));
+    let claims = voters.claims(action, None, &all, None);
+
+    let sides = BTreeSet::from_iter(claims.votes().map(|(_, vote)| &vote.outputs));
+    sides.len() > 1
+        || claims.excluded.iter().any(|claim| claim.reason == ExclusionReason::Contradiction)
 }
 
 impl Report {

@@ -258,7 +258,7 @@ impl<'a> Evaluation<'a> {
     fn new(claims: &'a Claims, package_policy: &PackagePolicy<'a>) -> Self {
         let index = &package_policy.voters().voter_index;
         let same_index = claims.voter_index == *index;
-        Self::with_seats(claims, *package_policy, |vote| {
+        Self::with_seats(claims, *package_policy, &|vote| {
             let position = claims.compact_votes[vote].position;
             if same_index {
                 Some(position)
@@ -272,7 +272,7 @@ impl<'a> Evaluation<'a> {
     fn with_seats(
         claims: &'a Claims,
         package_policy: PackagePolicy<'a>,
-        seat: impl Fn(usize) -> Option<usize>,
+        seat: &dyn Fn(usize) -> Option<usize>,
     ) -> Self {
         let voters = package_policy.voters();
         let state = |(_, member): (_, &VoterInfo)| {
@@ -362,7 +362,7 @@ impl<'a> Evaluation<'a> {
         };
         let (agreed, part) = self.package_policy.agreed()?;
         let seat = |vote: usize| agreed.position(self.claims.vote_at(vote).key.as_ref());
-        let votes = Self::with_seats(self.claims, part, seat);
+        let votes = Self::with_seats(self.claims, part, &seat);
 
         let is_met = part.rule().met(part.voters(), &|voter| votes.agrees(voter, winner.side));
         (!is_met).then_some(votes)

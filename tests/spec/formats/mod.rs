@@ -6,6 +6,7 @@
 
 mod envelope_vectors;
 mod mirror_vectors;
+mod name_vectors;
 mod swarm_vectors;
 
 use std::{error::Error, fs, path::Path, str::FromStr};
@@ -103,6 +104,7 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
         "mirror" | "home" | "excerpt" | "members" | "branches" => {
             return Some(mirror_vectors::result(kind, &bytes));
         }
+        "name" => return Some(name_vectors::result(&bytes)),
         "swarm" | "heads" | "pass" | "link" => return Some(swarm_vectors::result(kind, &bytes)),
         "public" | "sigstore" => return Some(envelope_vectors::result(kind, &bytes)),
         "id" => parse::<NarHash>(&bytes),

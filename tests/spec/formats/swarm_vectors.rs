@@ -47,7 +47,11 @@ fn passes(bytes: &[u8]) -> Vec<String> {
     };
     let secret = Secret::derive(material);
     let request = Message::Version { number: 1, pass: Some(secret.pass(sender, receiver)) };
-    vec![last_hash(&request.to_bytes()), last_hash(&secret.table_key(&NarHash::from_bytes(*nar)))]
+    vec![
+        last_hash(&request.to_bytes()),
+        last_hash(&secret.table_key(&NarHash::from_bytes(*nar))),
+        secret.login(),
+    ]
 }
 
 fn link(bytes: &[u8]) -> Result<Vec<String>, String> {

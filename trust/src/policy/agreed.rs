@@ -1,6 +1,6 @@
 //! The last agreed rule of a group, which outputs must satisfy beside the current one (SPEC §24.6).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use protocol::{key::AttesterKey, name::Name};
 
@@ -11,14 +11,15 @@ use crate::ledger::Voters;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Agreed {
     pub(super) policy: Policy,
-    /// The keys of those members that can still vote. Names would not do, because the admins can give
-    /// an old name to a new key.
-    seats: BTreeMap<AttesterKey, Seat>,
+    /// One for each key of those members that can still vote.
+    seats: Vec<Seat>,
 }
 
 /// A voter of both rules.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Seat {
+    /// A name would not do, because the admins can give an old name to a new key.
+    key: AttesterKey,
     /// The voter's position in the agreed policy.
     position: usize,
     /// The voter's name in the current policy.
@@ -29,7 +30,7 @@ impl Agreed {
     /// Returns the position of the voter that has signed with a key, or else of this machine.
     pub(crate) fn position(&self, key: Option<&AttesterKey>) -> Option<usize> {
         match key {
-            Some(key) => self.seats.get(key).map(|seat| seat.position),
+            Some(key) => self.seats.iter().find(|seat| seat.key == *key).map(|seat| seat.position),
             None => Some(self.policy.voters.own_position()),
         }
     }
@@ -41,20 +42,19 @@ impl Policy {
     /// and `current` those of this policy. A former member's vote counts for neither.
     #[must_use]
     pub fn with_agreed(self, mut agreed: Self, earlier: &Voters, current: &Voters) -> Self {
-        let mut seats = BTreeMap::new();
+        let mut seats = Vec::new();
         for (key, name) in earlier.keys() {
             if !earlier.ineligible().contains_key(name)
                 && let Some(position) = agreed.voters.voter_index.position(name)
                 && let Some(current) = current.name_of(key).cloned()
             {
-                seats.insert(*key, Seat { position, current });
+                seats.push(Seat { key: *key, position, current });
             }
         }
 
         let own = agreed.voters.own_position();
         for (position, voter) in agreed.voters.infos.iter_mut().enumerate() {
-            voter.expired |=
-                position != own && seats.values().all(|seat| seat.position != position);
+            voter.expired |= position != own && seats.iter().all(|seat| seat.position != position);
         }
         Self { agreed: Some(Box::new(Agreed { policy: agreed, seats })), ..self }
     }
@@ -66,8 +66,7 @@ impl Policy {
             !voters.ineligible().contains_key(&seat.current)
                 && !policy.is_stale(&seat.current, voters.as_of(&seat.current))
         };
-        let present =
-            BTreeSet::from_iter(seats.values().filter(can_vote).map(|seat| seat.position));
+        let present = BTreeSet::from_iter(seats.iter().filter(can_vote).map(|seat| seat.position));
 
         policy.terms.rule.met(&policy.voters, &|voter| {
             let counts =

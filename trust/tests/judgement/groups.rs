@@ -37,7 +37,7 @@ fn version(last: Option<&Document>, members: &str) -> Document {
     document
 }
 
-fn first_terms() -> Terms {
+pub(crate) fn first_terms() -> Terms {
     let addresses = vec!["/ip4/192.0.2.1/tcp/4720".into()];
     let set =
         PackageSet { nar: NarHash::from_bytes([0; 32]), size: 1, from: 0, attributes: vec![] };

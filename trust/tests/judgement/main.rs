@@ -6,6 +6,8 @@
 //! * [`policies`]: the policy language.
 //! * [`manual`]: the examples in `docs/policy.md`.
 //! * [`resolution`]: whole derivation graphs.
+//! * [`results`]: compares the members' entries with the whole graph, on random histories.
+//! * [`tables`]: the pages of catalogues and reports.
 //! * [`coalitions`]: compares the search for the smallest coalition with an exhaustive search.
 //! * [`oracle`]: compares `judge` with a second, naive implementation on ten thousand random cases.
 
@@ -18,4 +20,6 @@ mod manual;
 mod oracle;
 mod policies;
 mod resolution;
+mod results;
 mod support;
+mod tables;

@@ -28,10 +28,10 @@ use crate::support::{NOW, cases, key, name, outcome_text, platform, roster};
 
 /// A graph, the claims about its actions, and the archives on this machine.
 #[derive(Default)]
-struct Graph {
-    derivations: BTreeMap<DerivationId, Derivation>,
-    ids: BTreeMap<String, DerivationId>,
-    claims: BTreeMap<ActionId, Vec<ActionClaim>>,
+pub(crate) struct Graph {
+    pub(crate) derivations: BTreeMap<DerivationId, Derivation>,
+    pub(crate) ids: BTreeMap<String, DerivationId>,
+    pub(crate) claims: BTreeMap<ActionId, Vec<ActionClaim>>,
     executions: BTreeMap<ActionId, Execution>,
     archives: BTreeSet<NarHash>,
     looked_up: Vec<ActionId>,
@@ -83,7 +83,7 @@ fn build(build_name: &str, args: &str, inputs: &[DerivationId]) -> Derivation {
 }
 
 /// Returns the outputs of an action. `lie` is empty for a correct execution.
-fn outputs_of(action: ActionId, lie: &str, fetch: bool) -> Outputs {
+pub(crate) fn outputs_of(action: ActionId, lie: &str, fetch: bool) -> Outputs {
     let names = if fetch { vec!["out"] } else { vec!["dev", "out"] };
     let output = |which: &str| {
         let nar = NarHash::from_archive(format!("{action} {which} {lie}").as_bytes());
@@ -94,7 +94,7 @@ fn outputs_of(action: ActionId, lie: &str, fetch: bool) -> Outputs {
 
 impl Graph {
     /// Parses a graph. `c:a b` is a build `c` with the inputs `a` and `b`, and `c!` is a fetch.
-    fn new(text: &str) -> Self {
+    pub(crate) fn new(text: &str) -> Self {
         let mut graph = Self::default();
         for node in text.split(',').map(str::trim) {
             let (called, inputs) = node.split_once(':').unwrap_or((node, ""));

@@ -24,15 +24,13 @@ use trust::{
     ledger::Voters,
     results::{
         Details, Entry,
+        lookup::SignedTable,
         table::{self, Entries},
         verdict::{Doubt, Support},
     },
 };
 
-use super::{
-    details,
-    reports::{Reports, SignedTable},
-};
+use super::{details, reports::Reports};
 use crate::machine::{Call, Error, Project, Result, notice::Notice};
 
 /// Time after which a command checks no further entry. The next one goes on from there.

@@ -9,7 +9,9 @@ use tracing::debug;
 use trust::{
     group::{PackageSet, catalogue::Offer},
     results::{
-        self, Details, Report, page, table,
+        self, Details, Report,
+        lookup::{Found, SignedTable},
+        page,
         verdict::{Court, Doubt, Signature, Support},
     },
     verdict::Verdict,
@@ -111,26 +113,13 @@ impl Reports {
         self.trust.court(&self.signatures)
     }
 
-    /// Returns each available report that has a table for a set, with its key and that table.
     pub(crate) fn tables(&self, set: &NarHash) -> impl Iterator<Item = SignedTable<'_>> {
-        self.signatures.iter().filter_map(|signature| {
-            let report = signature.report.as_ref()?;
-            Some(SignedTable { key: signature.key, report, first: *report.tables.get(set)? })
-        })
+        self.court().tables(*set)
     }
 
     /// Returns the entries of all members for a name.
     pub(crate) fn supports(&self, set: &NarHash, name: &str) -> Result<Vec<Support>, Doubt> {
-        let wanted = Vec::from_iter(self.tables(set).map(|table| (table.first, name)));
-        let found = table::find(&|pages| self.shelf.load(pages), &wanted);
-
-        let mut supports = Vec::new();
-        for (table, entry) in self.tables(set).zip(found) {
-            if let Some(entry) = entry.map_err(|_| Doubt::Withheld)? {
-                supports.push(table.support(entry).ok_or(Doubt::Entries)?);
-            }
-        }
-        Ok(supports)
+        self.court().supports(&|pages| self.shelf.load(pages), *set, name)
     }
 
     pub(crate) fn details(&self, page: Output) -> Result<Details, Doubt> {
@@ -139,28 +128,8 @@ impl Reports {
 
     /// Judges the package with a name, or with an alias.
     pub(crate) fn judge(&self, set: &PackageSet, name: &str) -> Judged {
-        let find = || {
-            self.court().check()?;
-            let catalogue = set.catalogue().ok_or(Doubt::Catalogue)?.page();
-            // The pages of the catalogue and of the tables then take the same round trips.
-            let firsts = self.tables(&set.nar).map(|table| table.first).chain([catalogue]);
-            table::find(
-                &|pages| self.shelf.load(pages),
-                &Vec::from_iter(firsts.map(|first| (first, name))),
-            );
-
-            let offer = |name: &str| {
-                self.shelf
-                    .offer(catalogue, name)
-                    .map_err(|_| Doubt::Withheld)?
-                    .ok_or(Doubt::Catalogue)
-            };
-            let name = offer(name)?.same_as.unwrap_or_else(|| name.into());
-            Ok((offer(&name)?, self.supports(&set.nar, &name)?, name))
-        };
-
-        match find() {
-            Ok((offer, supports, name)) => self.accept(&set.nar, name, &offer, supports),
+        match self.court().find(&|pages| self.shelf.load(pages), set, name) {
+            Ok(Found { name, offer, supports }) => self.accept(&set.nar, name, &offer, supports),
             Err(doubt) => Ok(Err(doubt)),
         }
     }
@@ -193,20 +162,6 @@ impl Reports {
 
         let verdict = self.court().accept(offer, &supports, &details, &known);
         Ok(verdict.map(|verdict| Accepted { set: *set, name, details, supports, verdict }))
-    }
-}
-
-/// A member's table for one set.
-pub(crate) struct SignedTable<'t> {
-    pub(crate) key: AttesterKey,
-    pub(crate) report: &'t Report,
-    pub(crate) first: Output,
-}
-
-impl SignedTable<'_> {
-    /// Returns `None` for a malformed entry.
-    pub(crate) fn support(&self, entry: serde_json::Value) -> Option<Support> {
-        Some(Support::new(self.key, self.report, serde_json::from_value(entry).ok()?))
     }
 }
 

@@ -20,7 +20,7 @@ use store::{LookupError, Store};
 use trust::{
     group::Document,
     key_status::KeyStatuses,
-    ledger::{ActionClaim, ExclusionReason, Voters},
+    ledger::{ActionClaim, Voters},
     results::{
         self, DISPUTED_MAX, Details, Encoded, Entry, Report,
         page::{self, NewPages},
@@ -281,16 +281,7 @@ impl<'d> Drafter<'d> {
         {
             let stored = store.claims(&action)?;
             let all = stored.iter().chain(self.unstored_claims.get(&action).into_iter().flatten());
-            let all = Vec::from_iter(all.filter_map(ActionClaim::from_statement));
-            let claims = voters.claims(&action, None, &all, None);
-
-            let sides = BTreeSet::from_iter(claims.votes().map(|(_, vote)| &vote.outputs));
-            if sides.len() > 1
-                || claims
-                    .excluded
-                    .iter()
-                    .any(|claim| claim.reason == ExclusionReason::Contradiction)
-            {
+            if results::is_disputed(&voters, &action, all) {
                 disputed.insert(action);
             }
         }
