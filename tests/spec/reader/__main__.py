@@ -22,6 +22,7 @@ import groups
 import members
 import mirrors
 import misreadings
+import results
 import statements
 import swarm
 from encoding import Rejected, id_text, parse_id, parse_key
@@ -91,6 +92,7 @@ READERS = {
     "branches": branches.result,
     "home": mirrors.home,
     "excerpt": mirrors.excerpt,
+    "name": results.result,
     "roster": roster,
     "policy": lambda data: policy_case(json.loads(data)),
     "verdict": lambda data: verdict(json.loads(data)),

@@ -35,6 +35,7 @@ class Version:
     admins: set[bytes]
     threshold: int
     signers: set[bytes]
+    terms: dict[str, Any]
 
     def has_quorum(self, signers: set[bytes]) -> bool:
         counted = signers if misread("signatures of any key count") else signers & self.admins
@@ -102,13 +103,22 @@ def check_policy(value: Any, roster: Roster) -> None:
     need(all("self" not in voters(rule) for rule in rules), "the voter `self`")
 
 
-def check_packages(value: Any) -> None:
+def check_catalogue(value: Any) -> None:
+    fields(value, ["nar", "size", "count"], [])
+    parse_id(text(value["nar"]), "nar")
+    uint(value["size"])
+    uint(value["count"])
+
+
+def check_packages(value: Any, has_catalogue: bool) -> None:
     for package_set in array(value, 1, 2):
-        fields(package_set, ["nar", "size", "from", "attributes"], [])
+        fields(package_set, ["nar", "size", "from", "catalogue" if has_catalogue else "attributes"], [])
         parse_id(text(package_set["nar"]), "nar")
         uint(package_set["size"])
         uint(package_set["from"], YEAR_9999)
-        for attribute in array(package_set["attributes"], 0, float("inf")):
+        if has_catalogue:
+            check_catalogue(package_set["catalogue"])
+        for attribute in array(package_set.get("attributes", []), 0, float("inf")):
             text(attribute)
     need(value[0]["from"] <= value[-1]["from"], "package sets out of order")
 
@@ -118,7 +128,7 @@ def version(data: bytes) -> Version:
     value = parse(body)
     need(not re.search("[\ud800-\udfff]", json.dumps(value, ensure_ascii=False)), "an unpaired surrogate")
     fields(value, REQUIRED, ["previous", "first", "secret"])
-    need(uint(value["format"]) == (2 if "secret" in value else 1), "another format")
+    need(uint(value["format"]) in ((2, 3) if "secret" in value else (1,)), "another format")
     if value.get("secret") is not None:
         raw(from_base32(text(value["secret"])), 32)
     name(value["name"])
@@ -131,9 +141,9 @@ def version(data: bytes) -> Version:
     roster = Roster(value["roster"])
     need("mine" not in roster.groups(), "a member in the group `mine`")
     check_policy(value["policy"], roster)
-    distinct_items(value["mirrors"], 0 if value["format"] == 2 and value["peers"] else 1, mirror)
+    distinct_items(value["mirrors"], 0 if value["format"] > 1 and value["peers"] else 1, mirror)
     distinct_items(value["peers"], 0, peer)
-    check_packages(value["packages"])
+    check_packages(value["packages"], value["format"] == 3)
     document_id = derive("group", body, month="2026-12")
     return Version(
         id=document_id,
@@ -144,14 +154,15 @@ def version(data: bytes) -> Version:
         admins=admins,
         threshold=threshold,
         signers=verified_signers(signatures, document_id),
+        terms=value,
     )
 
 
-def adopted_id(data: bytes, last_data: bytes | None) -> str:
-    """Returns the id of a version that a machine adopts at the time 0, after `last_data` or else from a link."""
+def adopted_id(data: bytes, last_data: bytes | None, now: int = 0) -> str:
+    """Returns the id of a version that a machine adopts at the time `now`, after `last_data` or else from a link."""
     new = version(data)
     need(new.has_quorum(new.signers), "too few admins")
-    need(new.expires <= LIFETIME_SECONDS_MAX, "an expiry too far ahead")
+    need(new.expires <= now + LIFETIME_SECONDS_MAX, "an expiry too far ahead")
     if last_data is not None:
         last = version(last_data)
         need(new.number == last.number + 1, "not the next number")
@@ -171,6 +182,10 @@ def entries(feed: bytes) -> Iterator[tuple[bytes, list[Any]]]:
         start = end
 
 
+def signs_report(body: list[Any]) -> bool:
+    return body[:3] == ["release", "assize-results", "1"]
+
+
 def index(feed: bytes) -> bytes:
     """Returns the index of all entries in a valid evidence file, without verifying their signatures."""
     items: list[bytes] = []
@@ -181,7 +196,8 @@ def index(feed: bytes) -> bytes:
         is_checkpoint = body[:2] == ["release", "assize-feed-index"]
         items.append(item)
         prefixes.append(body[1][:4] if is_claim else bytes(4))
-        if not is_claim and not is_checkpoint:
+        is_report = signs_report(body) and not misread("reports in an index")
+        if not is_claim and not is_checkpoint and not is_report:
             others.append(item)
     parts = [b"assize index 1\n", len(items).to_bytes(4, "little")]
     for first in range(0, len(items), BLOCK_ENTRIES_MAX):

@@ -264,5 +264,6 @@ def branches() -> None:
     case("set_declared_urgent", [sets(9, True), sets(12, False)], [], hurried=1)
 
 
-for make in (acknowledgements, clients, homes, excerpts, approvals, branches):
-    make()
+if __name__ == "__main__":
+    for make in (acknowledgements, clients, homes, excerpts, approvals, branches):
+        make()

@@ -35,11 +35,11 @@ class Statement:
     def __init__(self, data):
         need(len(data) > 64, "no statement")
         self.signature, self.encoding = data[:64], data[64:]
-        version, attester, self.seq, self.prev, time, self.body = array(decode(self.encoding, 256 << 10), 6)
+        version, attester, self.seq, self.prev, self.time, self.body = array(decode(self.encoding, 256 << 10), 6)
         need(uint(version) >= 1, "no version")
         self.attester = raw(attester, 32)
         uint(self.seq)
-        uint(time, 253_402_300_799)
+        uint(self.time, 253_402_300_799)
         need((raw(self.prev, 32) == ZEROS) == (self.seq == 0), "the previous entry")
         self.id = derive("statement", self.encoding)
         if version > 1 or has_unknown_kind(self.body, BODIES):

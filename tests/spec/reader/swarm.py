@@ -1,9 +1,9 @@
-"""Swarm messages, links and passes (SPEC §17.5, §24.2, §24.4)."""
+"""Swarm messages, links and passes (SPEC §17.5, §24.2, §24.4, §25.7)."""
 
 import re
 from urllib.parse import unquote
 
-from encoding import Rejected, array, decode, encode, from_base32, need, parse_id, raw, uint
+from encoding import Rejected, array, base32, decode, encode, from_base32, need, parse_id, raw, uint
 from groups import mirror, peer
 from hashes import derive
 from statements import ticket_value
@@ -41,10 +41,14 @@ def digest(data: bytes) -> list[str]:
     return ["ok", derive("heads", b"".join(map(encode, heads)), month=MONTH).hex()]
 
 
+def token(secret: bytes) -> str:
+    return str(base32(derive("login", secret, month=MONTH)))
+
+
 def passes(data: bytes) -> list[str]:
     secret = derive("group secret", data[:32], month=MONTH)
     shown = derive("pass", secret + data[32:96], month=MONTH)
-    return ["ok", shown.hex(), derive("table key", secret + data[96:], month=MONTH).hex()]
+    return ["ok", shown.hex(), derive("table key", secret + data[96:], month=MONTH).hex(), token(secret)]
 
 
 def link(data: bytes) -> list[str]:

@@ -136,7 +136,7 @@ def claims(case, keys, owner):
         if "built" not in statement or expired or not keys.counts(by, seq):
             continue
         outputs = outputs_of(statement["built"])
-        if [output[0] for output in outputs] == ["out"]:
+        if [output[0] for output in outputs] == case.get("outputs", ["out"]):
             state = proof_state(statement, by, own, case.get("transcript"), voter in known)
             found[voter].append(Claim((position, seq), outputs, state, statement.get("platform", PLATFORM), by))
     if own:
@@ -190,7 +190,11 @@ def meets_agreed_rule(case, keys, votes, outputs, is_fresh):
 
 
 def verdict(case):
-    """Returns the word, and the accepted outputs."""
+    """Returns the word, and the accepted outputs.
+
+    Besides the fields of a `verdict-case`, the case can have the names of the action's `outputs`, and the voters that
+    are `outdated` by their acknowledgements (SPEC §24.3).
+    """
     policy = policy_case(case)
     roster, terms, keys = policy.roster, policy.for_package(case["package"]), Keys(case)
     who = Voters(roster, parse_key(case["self"]), keys, case["now"])
@@ -211,6 +215,7 @@ def verdict(case):
         return any(case["now"] - time <= maximum for key in chain for time in times(case, keys, key))
 
     stale = {voter for voter in votes if policy.fresh and voter != "self" and not is_fresh(voter)}
+    stale |= set(case.get("outdated", []))
     if stale and misread("dissent of stale voters"):
         votes = {voter: vote for voter, vote in votes.items() if voter not in stale}
     # Step 3: the sides, each with its supporters.
