@@ -9,7 +9,7 @@ use super::{club::Club, servers::Host};
 
 on_each_host!(light_client_misses_no_dissent);
 
-fn grow(club: &Club, actions: Range<u64>) {
+pub(super) fn grow(club: &Club, actions: Range<u64>) {
     let carol = club.machine("carol");
     let key = node::key::Keys::new(carol.sandbox.home()).load().unwrap().unwrap();
     carol

@@ -53,13 +53,31 @@ impl Host {
     }
 
     pub(crate) fn nginx(directives: &str) -> Self {
+        Self::nginx_after("", "", directives)
+    }
+
+    /// Serves the address `behind` as `https://node.test`, with a certificate of the authority in `ca.pem`.
+    pub(crate) fn https_front(behind: SocketAddr) -> Self {
+        let certificates =
+            "new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2'
+            $new -subj /CN=authority -keyout ca.key -out ca.pem
+            $new -subj /CN=node.test -keyout node.key -out node.pem -CA ca.pem -CAkey ca.key \\
+              -addext subjectAltName=DNS:node.test -addext basicConstraints=CA:FALSE";
+        let directives = format!(
+            "ssl_certificate node.pem; ssl_certificate_key node.key; location / {{ proxy_pass http://{behind}; }}"
+        );
+        Self::nginx_after(certificates, "ssl", &directives)
+    }
+
+    fn nginx_after(preparation: &str, listen: &str, directives: &str) -> Self {
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
             .map(|kind| format!("{kind}_temp_path .;"))
             .concat();
         let script = format!(
-            r#"echo 'daemon off; master_process off; pid pid; events {{}} http {{ {temporary}
+            r#"{preparation}
+            echo 'daemon off; master_process off; pid pid; events {{}} http {{ {temporary}
               log_format short "$request_method $request_uri $status $body_bytes_sent$http_cookie$http_authorization";
-              server {{ listen '$AT'; root files; access_log access.log short; {directives} }} }}' >nginx.conf
+              server {{ listen '$AT' {listen}; root files; access_log access.log short; {directives} }} }}' >nginx.conf
             exec nginx -p "$ROOT" -c nginx.conf -e stderr"#
         );
         Self::start(&script, IN_DIRECTORY)
@@ -73,13 +91,13 @@ impl Host {
         )
     }
 
-    /// A proxy for the loopback interface. Started by root, it writes its log as another user.
+    /// A proxy for the loopback interface, which alone knows the name `node.test`. Started by root, it writes its log as another user.
     pub(crate) fn squid() -> Self {
         Self::start(
-            r#"chmod 711 .; install -m 666 /dev/null access.log
+            r#"chmod 711 .; install -m 666 /dev/null access.log; install -m 644 <(echo 127.0.0.1 node.test) hosts
             printf '%s\n' "http_port $AT" 'http_access allow to_localhost' 'cache deny all' 'pid_filename none' 'cache_log /dev/null' \
               'pinger_enable off' 'netdb_filename none' 'visible_hostname proxy' 'dns_nameservers 127.0.0.1' \
-              'logformat short %rm %>Hs' "access_log stdio:$ROOT/access.log short" >squid.conf
+              'logformat short %rm %>Hs' "hosts_file $ROOT/hosts" "access_log stdio:$ROOT/access.log short" >squid.conf
             exec squid -N -d 1 -n "test$$" -f "$ROOT/squid.conf""#,
             "",
         )

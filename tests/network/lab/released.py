@@ -27,7 +27,7 @@ class Released(LabCase):
         web = self.lab.mirror("web")
         alice, dave = self.lab.server("alice"), self.lab.laptop("dave")
         old = self.lab.laptop("old", assize=self.released)
-        link = self.lab.found(alice, [alice, old], f"--node self --mirror http://{web.ip} --push web/www")
+        link = self.lab.found(alice, [alice, old], f"--format 2 --node self --mirror http://{web.ip} --push web/www")
         old.join(link)
         old.start().run("group build")
         web.kill()
@@ -40,3 +40,18 @@ class Released(LabCase):
         self.lab.write_set("{ c: text('c') }")
         alice.run("group change --packages set --delay 0s --yes")
         until(lambda: dave.can("fetch c"))
+
+    def test_old_user_is_served_until_the_admin_changes_the_format(self):
+        alice = self.lab.server("alice", assize=self.released)
+        old, dave = self.lab.laptop("old", assize=self.released), self.lab.laptop("dave")
+        old.join(self.lab.found(alice, [alice], "--only a"))
+        old.run("fetch a --wait 60")
+
+        alice.run("node stop")
+        alice.assize = dave.assize
+        alice.start().run("group change --only b --delay 0s --yes")
+        old.run("fetch b --wait 60")
+
+        dave.join(alice.json("group change --format 3 --yes")["link"])
+        dave.run("fetch b --wait 60")
+        self.assertIn("newer version of Assize", old.shell("assize group show").stderr)

@@ -11,7 +11,7 @@ from world import ASSIZE, BROKEN, DAY, GIB, MIB
 
 # isort: split
 from audits import lie as sign_lie
-from network import until
+from network import LIBRARY, until
 
 
 def publish(world):
@@ -160,6 +160,22 @@ def upgrade(world):
         machine.assize = ASSIZE
 
 
+def change_format(world):
+    """Only a group that has begun with an earlier release has anything to change."""
+    if world.assize == ASSIZE:
+        world.change("--format 3")
+
+
+def chatter(world, who):
+    """A member signs so many statements that users keep only the end of its feed."""
+    steps = ", ".join(f"'{number}': text('chatter', '{next(world.serials)}')" for number in range(80))
+    project = world.directory / "chatter"
+    project.mkdir(exist_ok=True)
+    shutil.copy(world.directory / "set/files.wasm", project)
+    (project / "build.jsonnet").write_text(f"{LIBRARY}{{ all: {{ {steps} }} }}")
+    world.members[who].can("build --share -f chatter all")
+
+
 def history(seed, length, upgrades):
     """Returns the events of a seed. With `upgrades`, the group has begun with an earlier release."""
     dice = random.Random(seed)
@@ -176,7 +192,9 @@ def history(seed, length, upgrades):
         return f"{name} {dice.choice(arguments[name])}" if name in arguments else name
 
     events = [draw(names) for _ in range(length)]
+    events.insert(dice.randrange(length), f"chatter {dice.choice(anyone)}")
     if upgrades:
+        events.insert(dice.randrange(length), "change_format")
         # No upgrade could bring back an admin's role or a feed that the earlier release has lost.
         survivable = ["publish", "hurry", "break_set", "collect", "damage", "kill", "backup", "holiday"]
         events[:0] = [*(draw(survivable) for _ in range(3)), "upgrade"]

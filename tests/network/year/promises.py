@@ -111,6 +111,32 @@ def obstacle_for(world, user):
     return None
 
 
+def obstacle_for_results(world):
+    """Returns the reason why a newcomer cannot install by the members' signed results alone, if there is one."""
+    done = world.visitor.shell(f"assize install {' '.join(PACKAGES)}")
+    if done.returncode != 0:
+        return f"no results: {done.stderr[-900:]}"
+    world.installed(world.visitor)
+    if world.visitor.has(world.newest_set()["nar"]):
+        return "no results: a newcomer has downloaded the set"
+    return None
+
+
+def compare_with_full_graph(world):
+    """A newcomer who checks every step must accept the bytes that the visitor has got."""
+    world.wipe(world.sceptic)
+    world.sceptic.configure("{ fullGraph: true }")
+    if not world.sceptic.can(f"join '{world.last_link}' --yes"):
+        return "no entry: the sceptic cannot join"
+    if reason := obstacle_for(world, world.sceptic):
+        return reason
+
+    short, full = ({name: program["nar"] for name, program in user.json("list").items()}
+                   for user in (world.visitor, world.sceptic))
+    assert short == full, f"two ways: {short} by signed results, and {full} by the full graph"
+    return None
+
+
 def obstacle(world):
     world.wipe(world.visitor)
     link = world.ann.shell("assize --json group show --offline")
@@ -123,7 +149,11 @@ def obstacle(world):
     for machine in world.running.values():
         if world.free(machine) < GIB and "disk" not in world.inbox(machine):
             return f"silent full disk: {machine.name}"
-    return obstacle_for(world, world.visitor) or obstacle_for(world, world.uma)
+    if not world.has_results():
+        return obstacle_for(world, world.visitor) or obstacle_for(world, world.uma)
+
+    reason = obstacle_for_results(world) or obstacle_for(world, world.visitor) or obstacle_for(world, world.uma)
+    return reason or compare_with_full_graph(world)
 
 
 def check_upgrade(world):

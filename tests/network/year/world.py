@@ -80,6 +80,7 @@ class World(Lab):
         self.ann = self.add("ann", is_server=True)
         self.members = {"ann": self.ann} | {name: self.add(name) for name in laptops}
         self.uma, self.visitor = self.add("uma", is_server=True), self.add("visitor", is_server=True)
+        self.sceptic = self.add("sceptic", is_server=True)
 
         version = self.write_packages(options_of_b)
         self.last_link = self.found(self.ann, self.members.values())
@@ -169,6 +170,9 @@ class World(Lab):
 
     def newest_set(self):
         return self.documents(self.ann)[-1]["packages"][-1]
+
+    def has_results(self):
+        return self.documents(self.ann)[-1]["format"] >= 3
 
     def inbox(self, machine):
         return (machine.directory / "inbox").read_text()

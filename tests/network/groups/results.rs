@@ -1,0 +1,184 @@
+//! Users who take a package from the members' entries for its name, without the set or old votes.
+
+use node::{attest::outline::Outline, cache::Cache, key::Keys};
+use protocol::{id::bare, output::Output};
+use serde_json::json;
+use trust::{
+    group::Document,
+    results::{
+        self, Details, Entry, Report,
+        page::{self, NewPages},
+        table::{self, Writer},
+    },
+};
+
+use super::{club::Club, long_feeds::grow, servers::Host};
+
+/// `has_set WHO` succeeds if that store has the archive of the current set.
+const HAS_SET: &str = "has_set() { find $1/cas -name \"*$(alice group draft | jq -r '.packages[-1].nar' | cut -c7-)*\" | grep -q .; }";
+
+/// All members have built `app`, and Carol's feed is long.
+fn club() -> Club {
+    let mut club = Club::new(Host::nginx(""));
+    club.host.prelude += &format!("\n{HAS_SET}");
+    grow(club.found(), 0..3000);
+    club.ok("carol group build app; push carol; join dave");
+    club
+}
+
+fn group(club: &Club) -> Document {
+    Document::parse(club.ok("get alice/group/1").text.as_bytes()).unwrap()
+}
+
+/// Lets a member sign other details for `app`, beside its true vote.
+fn forge(club: &Club, name: &str, change: impl Fn(&mut Details)) {
+    let group = group(club);
+    let member = club.machine(name);
+    let store = member.store();
+    let key = Keys::new(store.home()).load().unwrap().unwrap();
+    let load = |pages: &[Output]| {
+        Vec::from_iter(
+            pages.iter().map(|page| Some(store.open_nar(&page.nar).ok()?.bytes().to_vec())),
+        )
+    };
+
+    let last = Outline::read(&store, &Cache::new(store.home()), &key.attester())
+        .unwrap()
+        .last_report
+        .unwrap();
+    let mut report: Report =
+        page::read(&load, results::signed_report(&last.statement().body).unwrap()).unwrap();
+    let first = report.tables.get_mut(&group.packages(0).nar).unwrap();
+    let mut entry: Entry =
+        serde_json::from_value(table::read(&load, *first).entries["app"].clone()).unwrap();
+    let mut details = page::read(&load, entry.details).unwrap();
+
+    let mut new = NewPages::default();
+    change(&mut details);
+    entry.details = new.add(&details);
+    let mut writer = Writer { load: &load, page_entries: 8, new: &mut new };
+    *first = writer.update(Some(*first), [("app".into(), Some(json!(entry)))].into()).unwrap();
+    report.seq = store.head(&key.attester()).unwrap().len();
+    let page = new.add(&report);
+
+    for (nar, archive) in &new.0 {
+        store.add_archive(&archive[..], Some(*nar), archive.len() as u64).unwrap();
+        store.share(None, [nar]).unwrap();
+    }
+    store.append_signed(&key, node::attest::now(), [results::statement(&group, page)]).unwrap();
+}
+
+/// Lets Carol sign another output for the inner step `part`.
+fn dissent(club: &Club) {
+    let action = club.ok("alice -q --json why app | jq -j '.. | objects | select(.name == \"part\") | .. | .action? // empty' | head -c 56");
+    let wrong = club.ok("alice -q build a --json | field action").text.parse().unwrap();
+    let outputs = club.machine("alice").store().realisation(&wrong).unwrap().unwrap().outputs;
+    club.machine("carol").attest(action.text.parse().unwrap(), outputs, None);
+}
+
+#[test]
+fn daily_commands_need_no_set_and_no_old_votes() {
+    let club = club();
+    club.ok("dave search exits").has("app");
+    club.ok("dave install app; dave outdated").lacks(" built").lacks("warning");
+    club.exits(42, "dave/bin/app");
+    club.exits(42, "mkdir project; cd project; dave use app; dave run app");
+
+    club.ok("sed -i 's/1[.]0/2.0/' set/build.jsonnet; change --packages set --delay 0s; alice group build; push alice
+        for who in bob carol; do $who group build app; push $who; done");
+    club.ok("dave outdated").has("2.0");
+    club.ok("dave upgrade; dave list").has("2.0").lacks(" built");
+    club.ok("if has_set dave; then false; fi; dave attest list carol | wc -l | grep -x 0");
+
+    club.ok(
+        "echo '{ fullGraph: true }' >erin/config.jsonnet; join erin; erin install app; has_set erin
+        diff <(dave --json list | jq .data.app.nar) <(erin --json list | jq .data.app.nar)",
+    );
+}
+
+#[test]
+fn dissent_on_an_inner_step_holds_in_a_tail_and_in_a_report() {
+    let club = club();
+    dissent(&club);
+    club.exits(11, "push carol; dave install app").has("carol");
+
+    // The dissent is now before the last report.
+    grow(&club, 3000..3200);
+    club.exits(11, "carol group build a; push carol; join erin; erin install app").has("carol");
+}
+
+#[test]
+fn retraction_of_an_inner_step_ends_an_entry_for_good() {
+    let club = club();
+    club.ok("change --policy '3 of alice,bob,carol'; push alice; for who in bob carol dave; do $who join club.group -y; done
+        push bob carol; cp -r $DEST before; dave install app; dave remove app");
+
+    club.ok("carol attest retract $(carol attest list | awk '/ part/ { print $1 + 0; exit }')");
+    club.ok("push carol; dave group show; cp -a dave informed; dave install app").has("built part");
+    club.ok("rm -r dave $DEST; mv informed dave; cp -r before $DEST; dave install app").has("built part");
+}
+
+#[test]
+fn withheld_report_counts_as_a_possible_dissent() {
+    let club = club();
+    dissent(&club);
+    grow(&club, 3000..3200);
+    club.ok("carol group build a; push carol");
+
+    let carol = club.machine("carol");
+    let outline = Outline::read(
+        &carol.store(),
+        &Cache::new(carol.sandbox.home()),
+        &carol.key().parse().unwrap(),
+    );
+    let page =
+        results::signed_report(&outline.unwrap().last_report.unwrap().statement().body).unwrap();
+    club.exits(
+        11,
+        &format!("rm $DEST/*/archives/{}.zst; join erin; erin install app", bare(&page.nar)),
+    );
+}
+
+#[test]
+fn no_quorum_can_widen_the_access_of_a_program() {
+    let club = club();
+    for member in ["alice", "bob", "carol"] {
+        forge(&club, member, |details| {
+            details.package.access.push(json!({ "kind": "env", "value": "TOKEN" }))
+        });
+    }
+
+    club.ok("push alice bob carol; dave install app -y; dave allow app; has_set dave")
+        .lacks("TOKEN");
+}
+
+#[test]
+fn member_exposes_an_entry_that_the_votes_do_not_bear_out() {
+    let club = club();
+    forge(&club, "carol", |details| _ = details.steps.remove(0));
+
+    club.ok("push carol; bob group build; push bob").has("carol has signed a result for `app`");
+    club.ok("dave install app; has_set dave").lacks(" built");
+}
+
+#[test]
+fn new_vote_rewrites_only_the_end_of_a_long_feed() {
+    let club = club();
+    club.ok("touch mark; sleep 0.1; carol group build b; push carol
+        find $DEST/carol/feeds -newer mark -type f -size +100k | wc -l | grep -x 0
+        find $DEST/carol/$(feed carol).* -newer mark | wc -l | grep -x 1");
+    club.ok("dave audit list; diff <(dave attest list carol | wc -l) <(carol attest list | wc -l)");
+}
+
+#[test]
+fn format_changes_only_when_the_admins_ask() {
+    let mut club = Club::new(Host::nginx(""));
+    club.host.prelude += &format!("\n{HAS_SET}");
+    club.ok("change club --as alice --packages set --mirror $URL/alice --format 2; alice group build
+        change --fresh '9 days'; jq -n 'input.packages[0].attributes' club.group | grep app
+        alice --json push $DEST/alice | field link >link; join dave; dave install app; has_set dave");
+
+    club.ok("change --format 3; alice group build; push alice; dave upgrade
+        join erin; erin install app; if has_set erin; then false; fi")
+        .lacks(" built");
+}
