@@ -51,6 +51,7 @@ mod store_files;
 mod worker;
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, OnceLock},
 };
@@ -170,6 +171,8 @@ pub struct Machine {
     local_node: Arc<Mutex<Option<votes::peers::LocalAccess>>>,
     /// The temporary nodes that a [`votes::peers::NodeKeeper`] keeps running.
     kept_nodes: Arc<Mutex<Option<Vec<LocalNode>>>>,
+    /// The sets of the group whose files in the cache were checked recently, with that time.
+    checked_sets: Arc<Mutex<BTreeMap<NarHash, Instant>>>,
 }
 
 /// A machine, with the terms on which it evaluates, judges and builds.
@@ -201,6 +204,7 @@ impl Machine {
             cache: Arc::default(),
             local_node: Arc::default(),
             kept_nodes: Arc::default(),
+            checked_sets: Arc::default(),
         }
     }
 

@@ -48,6 +48,8 @@ pub(crate) struct Basis {
     pub(crate) set: NarHash,
     pub(crate) name: String,
     pub(crate) supports: Vec<Support>,
+    /// `true` once this machine has evaluated the set, and has found the same steps.
+    pub(crate) is_confirmed: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,6 +109,10 @@ impl Trail {
         let steps =
             details.steps.iter().map(|step| Step::new(&step.name, step.action, &step.outputs));
         Self { basis: Some(basis), ..Self::new(steps.collect()) }
+    }
+
+    pub(crate) fn with_basis(&self, basis: Basis) -> Self {
+        Self { basis: Some(basis), ..self.clone() }
     }
 
     /// Leaves out the steps without known outputs, such as those that a cluster has executed.

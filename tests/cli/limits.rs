@@ -29,6 +29,8 @@ const CONSTANTS: &str = "
     trust/src/limits ROSTER_BYTES_MAX
     trust/src/limits GROUP_BYTES_MAX
     node/mirror/src/link LINK_BYTES_MAX
+    trust/src/results/page BYTES_MAX
+    trust/src/results/table TABLE_BYTES_MAX
     node/attest/src/key FILE_BYTES_MAX
     cli/src/passphrase PASSPHRASE_BYTES_MAX
     cli/src/commands/key/backup SETTINGS_BYTES_MAX

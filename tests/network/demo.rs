@@ -60,8 +60,17 @@ fn demo_prints_expected_results_and_cleans_up() {
     assert_shows("✔ downloaded numbers");
     assert_shows(&format!("installed numbers  nar:{nar:.12}"));
     assert_shows("error: `squares` is disputed; nothing was downloaded");
-    assert_shows("not counted: carol, entry 4: equivocated");
-    assert_shows("not counted: bob, entry 4: copied the result: the execution proof is wrong");
+    // The entries' numbers depend on when the nodes have signed their reports.
+    for (member, reason) in
+        [("carol", ": equivocated"), ("bob", ": copied the result: the execution proof is wrong")]
+    {
+        let begins = format!("not counted: {member}, entry ");
+        assert!(
+            lines.iter().any(|line| line.starts_with(&begins) && line.contains(reason)),
+            "{}",
+            output.out
+        );
+    }
     assert_shows("alice       5  honest");
     assert_eq!(output.err, "");
     // No files or processes are left.

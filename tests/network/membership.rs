@@ -96,9 +96,11 @@ fn site_and_push_never_shorten_a_feed_or_leak_an_archive() {
     let club = club();
     club.ok("alice site public a --no-traces; carol group build b; carol push public; cp public/$(feed carol) longer
         alice site public a --no-traces; cmp longer public/$(feed carol); jq -c .policy public/site.json").has("3 days");
-    club.ok("sed -i s/first/private/ set/build.jsonnet; nar=$(alice build -f set a | cut -c5-56)
+    // A page of a catalogue or of a report has JSON at this offset.
+    club.ok("builds() { for file in $1/archives/*; do zstd -dc $file | head -c 98 | tail -c 2; echo; done | grep -avc '^{\"'; }
+        sed -i s/first/private/ set/build.jsonnet; nar=$(alice build -f set a | cut -c5-56)
         alice push all --archives all; [ ! -e all/archives/$nar.zst ]; ls all/$(archive a)
-        [ $(ls all/archives | wc -l) = 6 ] && [ $(ls $DEST/alice/archives | wc -l) = 5 ]");
+        [ $(builds all) = 6 ] && [ $(builds $DEST/alice) = 5 ]");
 }
 
 /// A package that needs no compiler stands in for Lua.

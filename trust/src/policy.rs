@@ -568,6 +568,12 @@ impl Policy {
             && self.agreed.as_ref().is_none_or(|agreed| agreed.policy.is_uniform())
     }
 
+    /// Returns `true` if the general rule, or the agreed one, counts only votes with an execution proof.
+    pub(crate) fn needs_proofs(&self) -> bool {
+        self.terms.execution_proof != ProofRule::Any
+            || self.agreed.as_ref().is_some_and(|agreed| agreed.policy.needs_proofs())
+    }
+
     /// Returns the number of independent parties among some voters.
     pub fn count_operators<'n>(&self, voters: impl IntoIterator<Item = &'n Name>) -> usize {
         let known = voters.into_iter().filter_map(|name| self.voters.voter(name));

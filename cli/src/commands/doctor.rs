@@ -73,7 +73,7 @@ impl Doctor {
         checks.extend(files::checks(context));
         let call = context.call();
         // The checks above have reported any broken file.
-        checks.extend(network(&call).unwrap_or_default());
+        checks.extend(network(&call.for_results()).unwrap_or_default());
         add_conditions(&mut checks, &call);
         checks.extend(group::authority(&call).unwrap_or_default());
         let faulty = Vec::from_iter(faulty_programs(&call));

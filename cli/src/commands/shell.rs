@@ -52,12 +52,15 @@ pub(crate) struct Shell {
 
 impl Shell {
     pub(crate) fn run(mut self, context: &Context) -> Result<ExitCode, CliError> {
+        let node = context.machine.keep_node();
         let typed = self.attributes.clone();
         let pinned = self.take_pinned(context)?;
         let (lent, held) = (!self.attributes.is_empty())
             .then(|| self.prepare(context, &typed))
             .transpose()?
             .unzip();
+        drop(node);
+
         let bins = Vec::from_iter(lent.into_iter().chain(pinned));
         let path =
             env::join_paths(bins.iter().cloned().chain(search_path())).map_err(io::Error::other)?;
@@ -92,6 +95,9 @@ impl Shell {
         let call = context.call();
         let has_shell = || {
             let nearest = call.project_for_program(&project, "shell");
+            if nearest.as_ref().is_ok_and(|project| call.lacks_offer(project, "shell")) {
+                return false;
+            }
             let found =
                 nearest.and_then(|project| call.evaluate(&project, Some("shell"), Mode::List));
             !found.is_err_and(|error| error.is_missing())

@@ -1,5 +1,5 @@
 //! Writes the pages of catalogues and reports to a mirror (SPEC §26.1). A page of a table is written after
-//! all pages to which it leads, so a push need not look behind one that the mirror has.
+//! all pages to which it leads, so a push can stop at one that the mirror has.
 
 use protocol::{id::NarHash, output::Output};
 use store::Store;

@@ -9,5 +9,6 @@ pub(crate) mod peers;
 pub mod producers;
 pub mod programs;
 pub(crate) mod roster;
+mod signed_programs;
 pub(crate) mod signing;
 pub mod summaries;

@@ -74,10 +74,15 @@ impl Club {
     /// Starts a group in which two of Alice, Bob and Carol must agree. Alice is the admin, and Carol
     /// has not built `b`.
     pub(crate) fn found(&self) -> &Self {
-        self.ok("change club --as alice --member bob=$(bob key show) carol=$(carol key show) \\
-                   --packages set --mirror $URL/{alice,bob,carol}
+        self.found_with("")
+    }
+
+    /// Like [`Club::found`], with further options for the first document.
+    pub(crate) fn found_with(&self, options: &str) -> &Self {
+        self.ok(&format!("change club {options} --as alice --member bob=$(bob key show) carol=$(carol key show) \\
+                   --packages set --mirror $URL/{{alice,bob,carol}}
                  alice group build; echo $(alice --json push $DEST/alice | field link) >link
-                 join bob; bob group build; join carol; carol group build a app; push bob carol alice bob");
+                 join bob; bob group build; join carol; carol group build a app; push bob carol alice bob"));
         self
     }
 

@@ -1,4 +1,4 @@
-//! Feeds that are too long to download for one package.
+//! Feeds that are too long to download for one package. In format 2, a mirror has each as one file.
 
 use std::ops::Range;
 
@@ -19,7 +19,8 @@ pub(super) fn grow(club: &Club, actions: Range<u64>) {
 }
 
 fn light_client_misses_no_dissent(club: &Club) {
-    club.found().ok("for who in alice bob; do delete $who/heads; delete $who/$(feed carol); done
+    club.found_with("--format 2")
+        .ok("for who in alice bob; do delete $who/heads; delete $who/$(feed carol); done
         change --remove $URL/{alice,bob}; alice --json push $DEST/carol | jq -r .data.link >link");
     grow(club, 0..9000);
     club.lie("carol");
@@ -51,7 +52,7 @@ fn light_client_misses_no_dissent(club: &Club) {
 #[test]
 fn whole_feed_arrives_without_ranges_and_despite_a_slow_mirror() {
     let club = Club::new(Host::nginx("max_ranges 0; location ~ /alice/feeds { limit_rate 8k; }"));
-    grow(club.found(), 0..12_000);
+    grow(club.found_with("--format 2"), 0..12_000);
     club.ok("push carol; carol -q push $DEST/alice; join dave; dave why a")
         .has("carol: agrees")
         .lacks("warning");
@@ -62,7 +63,7 @@ fn whole_feed_arrives_without_ranges_and_despite_a_slow_mirror() {
 /// Dave has an excerpt of Carol's feed.
 fn light_club() -> Club {
     let club = Club::new(Host::nginx(""));
-    grow(club.found(), 0..9000);
+    grow(club.found_with("--format 2"), 0..9000);
     club.ok("push carol; join dave; dave attest list carol | wc -l | grep -x 0");
     club
 }
@@ -112,7 +113,7 @@ fn fork_before_a_later_checkpoint_is_proved() {
 #[test]
 fn false_index_or_withheld_block_does_not_block_the_others() {
     let club = Club::new(Host::nginx(""));
-    club.found().ok(
+    club.found_with("--format 2").ok(
         r#"echo '{"dissent": "alarm"}' >alarm.json; change --policy alarm.json; push alice carol"#,
     );
     grow(&club, 0..9000);
@@ -139,4 +140,18 @@ fn false_index_or_withheld_block_does_not_block_the_others() {
         .lacks("the mirror");
     club.ok("dave fetch b; [ $(dave attest list carol | wc -l) -gt 9000 ]");
     club.ok("delete carol/$(feed carol); erin fetch b").has("cannot get some votes of carol");
+}
+
+#[test]
+fn light_client_misses_no_dissent_in_segments() {
+    let club = Club::new(Host::nginx(""));
+    grow(club.found(), 0..4000);
+    club.lie("carol");
+    grow(&club, 4000..9000);
+    club.ok("push carol; join dave; join erin; dave why app; dave attest list carol | wc -l | grep -x 0").has("carol: agrees").lacks("warning");
+    club.exits(11, "dave fetch b");
+
+    club.exits(10, "delete carol/$(feed carol).15; erin fetch b")
+        .has("cannot get some votes of carol");
+    club.exits(20, "erin attest export carol -o all").has("only a part");
 }

@@ -1,7 +1,10 @@
 //! Users who take a package from the members' entries for its name, without the set or old votes.
 
 use node::{attest::outline::Outline, cache::Cache, key::Keys};
-use protocol::{id::bare, output::Output};
+use protocol::{
+    id::{ActionId, bare},
+    output::Output,
+};
 use serde_json::json;
 use trust::{
     group::Document,
@@ -15,7 +18,8 @@ use trust::{
 use super::{club::Club, long_feeds::grow, servers::Host};
 
 /// `has_set WHO` succeeds if that store has the archive of the current set.
-const HAS_SET: &str = "has_set() { find $1/cas -name \"*$(alice group draft | jq -r '.packages[-1].nar' | cut -c7-)*\" | grep -q .; }";
+const HAS_SET: &str =
+    "has_set() { $1 nar ls $(alice -q group draft | jq -r '.packages[-1].nar') &>/dev/null; }";
 
 /// All members have built `app`, and Carol's feed is long.
 fn club() -> Club {
@@ -30,8 +34,8 @@ fn group(club: &Club) -> Document {
     Document::parse(club.ok("get alice/group/1").text.as_bytes()).unwrap()
 }
 
-/// Lets a member sign other details for `app`, beside its true vote.
-fn forge(club: &Club, name: &str, change: impl Fn(&mut Details)) {
+/// Lets a member sign another entry for `app`.
+fn forge(club: &Club, name: &str, change: impl Fn(&mut Entry, &mut Details)) {
     let group = group(club);
     let member = club.machine(name);
     let store = member.store();
@@ -54,7 +58,7 @@ fn forge(club: &Club, name: &str, change: impl Fn(&mut Details)) {
     let mut details = page::read(&load, entry.details).unwrap();
 
     let mut new = NewPages::default();
-    change(&mut details);
+    change(&mut entry, &mut details);
     entry.details = new.add(&details);
     let mut writer = Writer { load: &load, page_entries: 8, new: &mut new };
     *first = writer.update(Some(*first), [("app".into(), Some(json!(entry)))].into()).unwrap();
@@ -68,12 +72,17 @@ fn forge(club: &Club, name: &str, change: impl Fn(&mut Details)) {
     store.append_signed(&key, node::attest::now(), [results::statement(&group, page)]).unwrap();
 }
 
+fn inner_step(club: &Club) -> ActionId {
+    let query = r#".data.nodes[] | select(.name == "part").state.accepted.action"#;
+    club.ok(&format!("alice -q --json why --all app | jq -j '{query}'")).text.parse().unwrap()
+}
+
 /// Lets Carol sign another output for the inner step `part`.
 fn dissent(club: &Club) {
-    let action = club.ok("alice -q --json why app | jq -j '.. | objects | select(.name == \"part\") | .. | .action? // empty' | head -c 56");
     let wrong = club.ok("alice -q build a --json | field action").text.parse().unwrap();
     let outputs = club.machine("alice").store().realisation(&wrong).unwrap().unwrap().outputs;
-    club.machine("carol").attest(action.text.parse().unwrap(), outputs, None);
+    let action = inner_step(club);
+    club.machine("carol").attest(action, outputs, None);
 }
 
 #[test]
@@ -113,9 +122,15 @@ fn retraction_of_an_inner_step_ends_an_entry_for_good() {
     club.ok("change --policy '3 of alice,bob,carol'; push alice; for who in bob carol dave; do $who join club.group -y; done
         push bob carol; cp -r $DEST before; dave install app; dave remove app");
 
-    club.ok("carol attest retract $(carol attest list | awk '/ part/ { print $1 + 0; exit }')");
+    let (action, carol) =
+        (inner_step(&club), club.ok("carol -q key show").text.trim().parse().unwrap());
+    let claims = club.machine("carol").store().claims(&action).unwrap();
+    let vote =
+        claims.iter().map(|signed| signed.statement()).find(|vote| vote.attester == carol).unwrap();
+    club.ok(&format!("carol attest retract {}", vote.seq));
     club.ok("push carol; dave group show; cp -a dave informed; dave install app").has("built part");
-    club.ok("rm -r dave $DEST; mv informed dave; cp -r before $DEST; dave install app").has("built part");
+    club.ok("rm -r dave $DEST; mv informed dave; cp -r before $DEST; dave install app")
+        .has("built part");
 }
 
 #[test]
@@ -143,7 +158,7 @@ fn withheld_report_counts_as_a_possible_dissent() {
 fn no_quorum_can_widen_the_access_of_a_program() {
     let club = club();
     for member in ["alice", "bob", "carol"] {
-        forge(&club, member, |details| {
+        forge(&club, member, |_, details| {
             details.package.access.push(json!({ "kind": "env", "value": "TOKEN" }))
         });
     }
@@ -155,10 +170,50 @@ fn no_quorum_can_widen_the_access_of_a_program() {
 #[test]
 fn member_exposes_an_entry_that_the_votes_do_not_bear_out() {
     let club = club();
-    forge(&club, "carol", |details| _ = details.steps.remove(0));
+    forge(&club, "carol", |_, details| _ = details.steps.remove(0));
 
     club.ok("push carol; bob group build; push bob").has("carol has signed a result for `app`");
     club.ok("dave install app; has_set dave").lacks(" built");
+}
+
+#[test]
+fn own_build_refutes_a_program_whose_steps_all_members_have_invented() {
+    let club = club();
+    club.ok("cp -r set other; printf '\\0\\2\\1x' >>other/app.wasm");
+    for member in ["alice", "bob", "carol"] {
+        let action = club
+            .ok(&format!("{member} -q build --share -f other app --json | field action"))
+            .text
+            .parse()
+            .unwrap();
+        let key = club.ok(&format!("{member} -q key show")).text.trim().parse().unwrap();
+        let store = || club.machine(member).store();
+        let claims = store().claims(&action).unwrap();
+        let vote = claims.iter().find(|vote| vote.statement().attester == key).unwrap();
+        let outputs = store().realisation(&action).unwrap().unwrap().outputs;
+
+        forge(&club, member, |entry, details| {
+            let last = details.steps.last_mut().unwrap();
+            (last.action, last.outputs, entry.vote) = (action, outputs.clone(), vote.into());
+        });
+    }
+    club.ok("push alice bob carol; dave install app; dave list; if has_set dave; then false; fi")
+        .lacks("warning");
+
+    club.ok("dave build --no-substitute app; dave list").has("`app` is false");
+    club.ok("dave/bin/app || [ $? != 42 ]").has("ASSIZE_RUN_FALSE");
+}
+
+#[test]
+fn unrelated_retraction_raises_no_alarm_and_a_stricter_policy_does() {
+    let club = club();
+    club.ok(
+        "dave install app; carol attest retract 2000; push carol; dave list; dave list --offline",
+    )
+    .lacks("warning");
+
+    club.ok(r#"echo '{ policy: { rule: "alice", overrides: [{ package: "part", rule: "self" }] } }' >dave/config.jsonnet; dave list"#)
+        .has("not accepted any more");
 }
 
 #[test]
@@ -167,7 +222,9 @@ fn new_vote_rewrites_only_the_end_of_a_long_feed() {
     club.ok("touch mark; sleep 0.1; carol group build b; push carol
         find $DEST/carol/feeds -newer mark -type f -size +100k | wc -l | grep -x 0
         find $DEST/carol/$(feed carol).* -newer mark | wc -l | grep -x 1");
-    club.ok("dave audit list; diff <(dave attest list carol | wc -l) <(carol attest list | wc -l)");
+    club.ok(
+        "dave audit list; diff <(dave attest list carol | wc -l) <(carol attest list self | wc -l)",
+    );
 }
 
 #[test]
@@ -175,7 +232,7 @@ fn format_changes_only_when_the_admins_ask() {
     let mut club = Club::new(Host::nginx(""));
     club.host.prelude += &format!("\n{HAS_SET}");
     club.ok("change club --as alice --packages set --mirror $URL/alice --format 2; alice group build
-        change --fresh '9 days'; jq -n 'input.packages[0].attributes' club.group | grep app
+        change --fresh 9d; jq -n 'input.packages[0].attributes' club.group | grep app
         alice --json push $DEST/alice | field link >link; join dave; dave install app; has_set dave");
 
     club.ok("change --format 3; alice group build; push alice; dave upgrade

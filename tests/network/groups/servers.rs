@@ -56,15 +56,15 @@ impl Host {
         Self::nginx_after("", "", directives)
     }
 
-    /// Serves the address `behind` as `https://node.test`, with a certificate of the authority in `ca.pem`.
-    pub(crate) fn https_front(behind: SocketAddr) -> Self {
+    /// Serves the address `node` as `https://node.test`, with a certificate of the authority in `ca.pem`.
+    pub(crate) fn https_front(node: SocketAddr) -> Self {
         let certificates =
             "new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2'
             $new -subj /CN=authority -keyout ca.key -out ca.pem
             $new -subj /CN=node.test -keyout node.key -out node.pem -CA ca.pem -CAkey ca.key \\
               -addext subjectAltName=DNS:node.test -addext basicConstraints=CA:FALSE";
         let directives = format!(
-            "ssl_certificate node.pem; ssl_certificate_key node.key; location / {{ proxy_pass http://{behind}; }}"
+            "ssl_certificate node.pem; ssl_certificate_key node.key; location / {{ proxy_pass http://{node}; }}"
         );
         Self::nginx_after(certificates, "ssl", &directives)
     }

@@ -5,7 +5,7 @@ use tests::{repository, reserve_address};
 use super::{club::Club, servers::Host};
 
 /// Alice runs the node. Her document names no ticket, and only the proxy can resolve the mirror's name.
-fn behind_proxy(options: &str) -> (Club, Host) {
+fn club_with_proxy(options: &str) -> (Club, Host) {
     let node = reserve_address();
     let proxy = Host::squid();
     let mut club = Club::new(Host::https_front(node));
@@ -30,15 +30,13 @@ const UNSHARED: &str = "cp -r set own; sed -i s/first/secret/ own/build.jsonnet
 
 #[test]
 fn user_joins_and_installs_through_squid_and_nginx() {
-    let (club, proxy) = behind_proxy("");
+    let (club, proxy) = club_with_proxy("");
 
     club.ok("grep -v peer: link; join dave; dave install app").lacks(" built").lacks("warning");
     club.exits(42, "dave/bin/app");
     club.ok("sed -i 's/1[.]0/2.0/' set/build.jsonnet; change --packages set --delay 0s; alice group build");
-    club.ok("dave upgrade; dave list; dave why app")
-        .has("2.0")
-        .has("alice: agrees")
-        .lacks(" built");
+    club.ok("dave upgrade").has("2.0").lacks(" built");
+    club.ok("dave why app").has("alice: agrees");
 
     club.ok(&format!("{UNSHARED}; [ $(status $path) = 404 ]; [ $(status $path.zst) = 404 ]; [ $(status $(archive a)) = 200 ]"));
     let log = proxy.log("access.log");
@@ -47,7 +45,7 @@ fn user_joins_and_installs_through_squid_and_nginx() {
 
 #[test]
 fn private_files_need_the_token_of_the_current_link() {
-    let (club, _proxy) = behind_proxy("--private");
+    let (club, _proxy) = club_with_proxy("--private");
 
     club.ok(
         "for path in heads group/1 $(feed alice) tails/$(basename $(feed alice)) $(archive a); do
@@ -67,7 +65,7 @@ fn private_files_need_the_token_of_the_current_link() {
 
 #[test]
 fn client_from_the_specification_installs_a_name() {
-    let (club, _proxy) = behind_proxy("--private");
+    let (club, _proxy) = club_with_proxy("--private");
     let client = repository().join("tests/spec/reader/install.py");
 
     club.ok(&format!(

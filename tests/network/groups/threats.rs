@@ -70,9 +70,11 @@ fn rollback_is_bounded(club: &Club) {
 
 fn one_mirror_reveals_what_others_hide(club: &Club) {
     club.found().ok("join dave; dave fetch b");
+    let carol = club.ok("carol -q key show").text.trim().parse().unwrap();
+    let lie = club.machine("carol").store().head(&carol).unwrap().len();
     club.lie("carol");
     club.exits(11, "push carol; dave fetch b").has("disputed");
-    club.ok("carol attest retract 5; push carol; dave fetch b");
+    club.ok(&format!("carol attest retract {lie}; push carol; dave fetch b"));
     club.ok("bob key revoke -o revocation; carol attest import revocation; push carol");
     club.exits(10, "dave fetch b").has("can no longer vote: bob");
     let closed = tests::reserve_address();

@@ -89,7 +89,9 @@ fn second_admin_sees_the_versions_or_a_warning() {
 fn missing_set_does_not_block_adoption() {
     let club = team("fmt=1.0");
     club.ok("dave install fmt; offer fmt=2.0; publish");
-    club.ok("rm $DEST/alice/archives/$(alice -q --json group show | jq -r .data.waiting.nar | cut -c5-).zst; dave upgrade")
+    club.ok("for nar in $(alice -q group draft | jq -r '.packages[-1] | .nar, .catalogue.nar'); do
+          rm $DEST/alice/archives/${nar#nar:}.zst
+        done; dave upgrade")
         .has("waiting until")
         .has("its versions are unknown");
     club.ok("dave group show --offline").has("version 2");

@@ -358,6 +358,7 @@ def votes() -> None:
     case("ok_proofs_present", policy=present)
     case("ok_proofs_not_required", Member(vote=built(LAST, False, out=OUT), entry={"proofs": False}))
     case("proofs_missing_in_inner_step", Member(entry={"proofs": False}), policy=present)
+    case("proof_missing_in_tail", Member(after=[built(LAST, False, out=OUT)]), policy=present)
     case("proof_missing_in_vote", Member(vote=built(LAST, False, out=OUT)), policy=present)
 
 

@@ -313,6 +313,7 @@ class Client:
 
     def check_attestations(self, entries: dict[str, Entry], steps: list[Step]) -> None:
         """Checks condition 9."""
+        needs_proofs = self.chain[-1].terms["policy"].get("executionProof") == "present"
         for who, member in self.members.items():
             known = [statement for statement in member.known() if statement.body[0] == "built"]
             if who in entries and (vote := entries[who].vote) and member.counts(vote):
@@ -321,6 +322,9 @@ class Client:
             for each in steps[-1:] if misread("dissent on the last step only") else steps:
                 claims = [claim for claim in known if claim.body[1] == each.action and member.counts(claim)]
                 need(all(attested(claim) == each.outputs for claim in claims), f"`{who}` dissents")
+                if needs_proofs and who in entries and member.report:
+                    later = [claim for claim in claims if claim.seq > member.report.release.seq]
+                    need(all(claim.body[3] for claim in later), f"the last vote of `{who}` has no proof")
 
     def case_statements(self, entries: dict[str, Entry], last: Step) -> Iterator[Json]:
         """Yields the votes, with the retractions and the end of each feed, which decide whether those count."""

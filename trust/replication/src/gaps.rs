@@ -1,4 +1,4 @@
-//! Lets a node skip the feeds of which it lacks many entries. A user who relies on the members' signed
+//! Lets a node skip each feed if it lacks many of its entries. A user who relies on the members' signed
 //! results needs only the end of each feed (SPEC §26.4).
 
 use protocol::{key::AttesterKey, time::Time};

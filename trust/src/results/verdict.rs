@@ -80,7 +80,7 @@ impl Support {
     }
 
     /// Returns `false` if the report does not count, or if a later retraction may have withdrawn one
-    /// of the votes behind it.
+    /// of the votes on which it relies.
     pub fn stands(&self, statuses: &KeyStatuses) -> bool {
         statuses.get(&self.key).is_none_or(|status| {
             status.invalidation(self.seq).is_none() && !status.has_retracted_after(self.seq)
@@ -177,6 +177,19 @@ impl Court<'_> {
             {
                 return Err(Doubt::Dispute(claim.action));
             }
+        }
+
+        // A member's latest attestation decides whether its vote has a proof.
+        let lacks_proof = |claim: &ActionClaim| {
+            matches!(claim.result, ClaimedResult::Built { execution_proof: None, .. })
+        };
+        let is_after_report = |claim: &ActionClaim| {
+            supports.iter().any(|support| support.key == claim.attester && support.seq < claim.seq)
+        };
+        if self.policy.needs_proofs()
+            && known.iter().any(|claim| lacks_proof(claim) && is_after_report(claim))
+        {
+            return Err(Doubt::Policy);
         }
 
         let verdict = self.count(supports, &last.action);

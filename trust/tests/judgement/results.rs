@@ -446,7 +446,30 @@ fn entries_accept_only_what_the_whole_graph_accepts() {
         });
 
     result.unwrap();
-    assert_eq!(seen.into_inner(), ["accepted", "disputed", "too few", "untold dispute"].into());
+    assert!(seen.into_inner().is_superset(&["accepted", "disputed", "too few"].into()));
+}
+
+#[test]
+fn dissent_before_a_report_is_hidden_only_until_a_member_knows_both_sides() {
+    let policy =
+        Policy::compile(&json!({ "rule": "a", "dissent": "hold" }), &roster(ROSTER), NOW).unwrap();
+    let mut history = History::new();
+    let mut after = |events: &[Event]| {
+        events.iter().for_each(|event| history.apply(event));
+        compare(&mut history, "app", &policy).unwrap()
+    };
+    let build = |member, steps, deviation| Event::Build {
+        member,
+        package: 0,
+        steps,
+        deviation,
+        has_proofs: true,
+    };
+
+    assert_eq!(after(&[build(0, 4, None), Event::Report(0)]), "accepted");
+    assert_eq!(after(&[build(1, 2, Some(1))]), "disputed");
+    assert_eq!(after(&[Event::Report(1)]), "untold dispute");
+    assert_eq!(after(&[Event::Listen(2), Event::Report(2)]), "disputed");
 }
 
 #[test]

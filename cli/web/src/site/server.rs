@@ -1,7 +1,7 @@
 //! Serves the paths of a site and of a mirror from a running node. All of them are read-only.
 //!
 //! The page comes from this program, and the mirror's files come from the store. Everything that they
-//! lack comes from a directory. In a private group, the mirror's files need its token.
+//! lack comes from a directory. In a private group, everything but the page needs its token.
 
 use std::{
     fs::File,
@@ -142,14 +142,12 @@ impl Files {
             return Ok(content.into());
         }
 
-        let mut content = None;
-        if let Some(file) = MirrorFile::from_path(path) {
-            if !self.mirror.admits(token) {
-                return Err(StatusCode::UNAUTHORIZED);
-            }
-            content = self.mirror.open(&file).map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?;
+        if !self.mirror.admits(token) {
+            return Err(StatusCode::UNAUTHORIZED);
         }
 
+        let stored = MirrorFile::from_path(path).map(|file| self.mirror.open(&file)).transpose();
+        let content = stored.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?.flatten();
         let mut content = content
             .or_else(|| Some(Box::new(self.in_directory(path)?)))
             .ok_or(StatusCode::NOT_FOUND)?;

@@ -104,7 +104,7 @@ impl Mirrors {
         self.update_or_skip(store, cache, wanted, false).map(drop)
     }
 
-    /// Like [`Mirrors::update`]. With `is_brief`, it skips each feed of which the store lacks many entries,
+    /// Like [`Mirrors::update`]. With `is_brief`, it skips a feed if the store lacks many of its entries,
     /// and returns the ends of those.
     #[doc(hidden)]
     pub fn update_or_skip(

@@ -1,6 +1,10 @@
 //! Joins a group in two steps. Between them, the user reviews who could deceive them.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::PoisonError,
+    time::Duration,
+};
 
 use attest::{
     agreement::Agreement,
@@ -14,6 +18,7 @@ use mirror::{Address, Link, invitation::Invitation};
 use net::control::NodeClient;
 use protocol::id::NarHash;
 use store::{LookupError, stock::Stock};
+use tokio::time::Instant;
 use trust::{
     group::{Chain, Document, GroupError, PackageSet},
     policy::Policy,
@@ -27,6 +32,9 @@ use crate::{
     },
     release,
 };
+
+/// Minimum interval between two checks of one set's files in the cache.
+const SET_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 pub struct JoinPlan {
     before: Option<Membership>,
@@ -264,9 +272,22 @@ impl Call {
 
     /// Returns the project directory of a group's set.
     pub(crate) fn set_directory(&self, set: &PackageSet) -> Result<PathBuf> {
+        // Finding a set checks all its files, which a round must not repeat for each package.
+        let checked_sets =
+            || self.machine.checked_sets.lock().unwrap_or_else(PoisonError::into_inner);
+        let place = self.set_place(&set.nar);
+        checked_sets().retain(|_, time| time.elapsed() < SET_CHECK_INTERVAL);
+        if checked_sets().contains_key(&set.nar) && place.exists() {
+            return Ok(place);
+        }
+
         let tree: Tree =
             self.tree_from_peers(set.archive()).map_err(|error| MemberError::Set(error.into()))?;
-        Ok(release::request(&tree, "", eval::Mode::List)?.root)
+        let root = release::request(&tree, "", eval::Mode::List)?.root;
+        if root == place {
+            checked_sets().insert(set.nar, Instant::now());
+        }
+        Ok(root)
     }
 
     /// Returns the directory that [`Call::set_directory`] would return, without downloading the set.

@@ -38,7 +38,7 @@ use crate::machine::{
     Call, Error, Project, ProjectError, Result,
     project::read_outputs::ROUNDS_MAX,
     release::publishing::add_tree,
-    results::{catalogues, signing::RECENT_SETS},
+    results::{catalogues, catalogues::RECENT_SETS},
 };
 
 /// Times after which a package of a live set, or of another one, is evaluated and judged again.

@@ -12,8 +12,10 @@ use trust::{
     group::{Document, PackageSet, catalogue::Offer},
     policy::Policy,
     results::{
-        Details, Entry, table,
-        verdict::{Court, Support},
+        Details, Entry,
+        page::BYTES_MAX,
+        table,
+        verdict::{Doubt, Support},
     },
 };
 
@@ -29,7 +31,7 @@ use crate::machine::{
 /// The things that the tables say about one attribute.
 pub(super) enum Signed {
     Known(Package),
-    /// No entry has the attribute, in any set, so there is nothing to find.
+    /// There is nothing to keep until further entries arrive.
     Absent,
     /// Only an evaluation can tell.
     Open,
@@ -53,6 +55,7 @@ pub(super) struct Memory {
 pub(super) struct Tables {
     reports: Reports,
     own: Vec<AttesterKey>,
+    is_member: bool,
     earlier: Memory,
     pub(super) memory: Memory,
 }
@@ -67,9 +70,11 @@ impl Tables {
         let mut reports = Reports::new(&call.within_store().onlooker(group), store)?;
         // The archives must still be there when the members return from a long holiday.
         reports.trust = reports.trust.map_policy(Policy::ageless);
+        let own = call.machine.keys().attesters()?;
         Ok(Self {
             reports,
-            own: call.machine.keys().attesters()?,
+            is_member: group.member(&own).is_some(),
+            own,
             earlier,
             memory: Memory::default(),
         })
@@ -95,7 +100,11 @@ impl Tables {
 
     /// Returns the pages of the members' reports.
     pub(super) fn report_pages(&self) -> impl Iterator<Item = Output> {
-        self.reports.signatures.iter().filter_map(|signature| signature.page)
+        self.reports
+            .signatures
+            .iter()
+            .filter_map(|signature| signature.page)
+            .filter(|page| page.size <= BYTES_MAX)
     }
 
     /// Returns the pages of all tables for a set, with the details of the names in its catalogue.
@@ -107,6 +116,7 @@ impl Tables {
             let named = table.entries.iter().filter(|(name, _)| offers.contains_key(*name));
             pages.extend(named.map(|(_, entry)| entry.details));
         }
+        pages.retain(|page| page.size <= BYTES_MAX);
         pages
     }
 
@@ -141,21 +151,23 @@ impl Tables {
         let supports = self.supports(&set.nar, attribute);
         let is_voted = supports.iter().any(|support| self.is_own(support));
 
-        if Court::agreed_details(&supports).is_ok()
-            && let Ok(accepted) =
-                self.reports.accept(&set.nar, attribute.into(), offer, supports)?
-        {
-            return Ok(Signed::Known(Package {
-                is_accepted: true,
-                is_voted,
-                ..package(attribute, &accepted.details)
-            }));
-        }
+        let doubt = match self.reports.accept(&set.nar, attribute.into(), offer, supports)? {
+            Ok(accepted) => {
+                return Ok(Signed::Known(Package {
+                    is_accepted: true,
+                    is_voted,
+                    ..package(attribute, &accepted.details)
+                }));
+            }
+            Err(doubt) => doubt,
+        };
 
         // An unavailable report may have entries too.
         let is_withheld =
             self.reports.signatures.iter().any(|signature| signature.report.is_none());
-        Ok(if is_withheld || self.has_entry(attribute, |_| true) {
+        // A seed can wait for the missing entries. A member must keep what it has built meanwhile.
+        let can_wait = doubt == Doubt::Quorum && offer.is_package && !self.is_member;
+        Ok(if is_withheld || !can_wait && self.has_entry(attribute, |_| true) {
             Signed::Open
         } else {
             Signed::Absent

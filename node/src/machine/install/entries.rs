@@ -81,7 +81,8 @@ impl Call {
             main: root.main.clone(),
         };
         let Accepted { set, name, supports, details, .. } = accepted;
-        let trail = Trail::from_entries(&details, Basis { set, name, supports });
+        let trail =
+            Trail::from_entries(&details, Basis { set, name, supports, is_confirmed: false });
         Ok(Some(Downloaded { store, package, root, bill, trail }))
     }
 
@@ -112,8 +113,12 @@ impl Call {
             tell(Event::Substituted(begun.elapsed()));
         }
         observer.on_end();
-        Ok(downloaded?
-            .inspect_err(|error| debug!(%error, "cannot download an accepted output"))
-            .is_ok())
+
+        let Err(error) = downloaded? else { return Ok(true) };
+        debug!(%error, "cannot download an accepted output");
+        // A source that is only out of reach must not start a long build.
+        self.last_contact()
+            .and_then(|contact| contact.unreached())
+            .map_or(Ok(false), |error| Err(error.into()))
     }
 }

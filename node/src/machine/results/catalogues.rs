@@ -24,6 +24,9 @@ use crate::{
     set_updates::Versions,
 };
 
+/// Number of replaced sets whose tables stay in a report, because projects are likely to have pinned them.
+pub(crate) const RECENT_SETS: usize = 3;
+
 /// The usual number of names in one page.
 const PAGE_ENTRIES: usize = 128;
 
@@ -106,6 +109,15 @@ impl Call {
         Ok(PackageSet { attributes: built(&offers).cloned().collect(), ..set.clone() })
     }
 
+    /// Returns `true` if a project is a set of the group with a catalogue, in which a name is not found.
+    pub fn lacks_offer(&self, project: &Project, name: &str) -> bool {
+        let call = self.for_results();
+        let set = call.set_of_project(project).ok().flatten();
+        set.is_some_and(|set| {
+            set.catalogue().is_some() && matches!(call.offer(&set, name), Ok(None))
+        })
+    }
+
     /// Gets the files of a set, which a user needs only for the steps of a package.
     pub fn download_set_of_group(&self, set: &PackageSet) -> Result<()> {
         self.set_directory(set).map(drop)
@@ -123,6 +135,15 @@ impl Call {
 }
 
 impl Call {
+    /// Returns the sets whose entries the members keep and check. For any other set, no honest member
+    /// would contradict an entry that liars have made up.
+    pub(crate) fn reported_sets(&self, group: &Document) -> Result<Vec<PackageSet>> {
+        let mut sets = self.known_sets()?;
+        sets.truncate(1 + RECENT_SETS);
+        sets.retain(|set| group.terms().packages.iter().all(|listed| listed.nar != set.nar));
+        Ok([group.terms().packages.clone(), sets].concat())
+    }
+
     /// Returns the entry for one name. Returns `None` if the set has no catalogue, if that lacks the name,
     /// or if it is unavailable: the set itself can answer in each case.
     pub(crate) fn offer(&self, set: &PackageSet, name: &str) -> Result<Option<Offer>> {

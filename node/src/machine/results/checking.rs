@@ -23,7 +23,7 @@ use trust::{
     group::{Document, PackageSet},
     ledger::Voters,
     results::{
-        Details, Entry,
+        self, Details, Entry,
         lookup::SignedTable,
         table::{self, Entries},
         verdict::{Doubt, Support},
@@ -69,11 +69,6 @@ enum Finding {
     Unknown,
 }
 
-/// Returns the sets whose entries are checked: those that users take now, or will take.
-fn checked_sets(group: &Document) -> impl Iterator<Item = &PackageSet> {
-    group.terms().packages.iter().filter(|set| set.catalogue().is_some())
-}
-
 fn cache_key(store: &Store, key: &AttesterKey, set: &NarHash) -> String {
     format!("checked entries {:?} {key} {set}", store.home())
 }
@@ -91,9 +86,10 @@ pub fn known(call: &Call, store: &Arc<Store>) -> Result<Vec<FalseEntry>> {
     let statuses = attest::key_statuses(store, store.attesters()?)?;
     let voters = Voters::new(group.members(), None, &statuses, attest::now());
 
+    let sets = call.reported_sets(&group)?;
     let mut found = Vec::new();
     for (key, member) in voters.keys() {
-        for set in checked_sets(&group) {
+        for set in &sets {
             let wrong = progress(call, store, key, &set.nar).wrong.into_iter();
             found.extend(wrong.map(|package| FalseEntry {
                 key: *key,
@@ -229,9 +225,15 @@ impl Checker<'_> {
     fn compare_with_set(&self, set: &PackageSet, name: &str, claimed: &Details) -> Result<Finding> {
         // After a dissent, the two evaluations may have read different outputs. The dispute itself
         // already keeps users from the entry.
-        let disputed = BTreeSet::from_iter(self.reports.shelf.store.disputed_actions()?);
-        if claimed.steps.iter().any(|step| step.is_read && disputed.contains(&step.action)) {
-            return Ok(Finding::Unknown);
+        let Reports { trust, shelf, .. } = &self.reports;
+        for step in claimed.steps.iter().filter(|step| step.is_read) {
+            if results::is_disputed(
+                trust.voters(),
+                &step.action,
+                &shelf.store.claims(&step.action)?,
+            ) {
+                return Ok(Finding::Unknown);
+            }
         }
 
         let evaluated = self
@@ -298,7 +300,7 @@ impl Call {
         let checker =
             Checker { call, reports: Reports::new(call, store)?, own, end: Instant::now() + time };
 
-        for set in checked_sets(&group) {
+        for set in &call.reported_sets(&group)? {
             for table in checker.reports.tables(&set.nar).filter(|table| !own.contains(&table.key))
             {
                 checker.check_table(set, &table)?;

@@ -113,6 +113,14 @@ impl Reports {
         self.trust.court(&self.signatures)
     }
 
+    /// Returns `true` if there are reports, and none of them knows of a dispute.
+    pub(crate) fn are_calm(&self) -> bool {
+        let mut reports = self.signatures.iter().flat_map(|signature| &signature.report);
+        !self.signatures.is_empty()
+            && reports.all(|report| report.disputed.iter().flatten().next().is_none())
+            && self.shelf.store.disputed_actions().is_ok_and(|actions| actions.is_empty())
+    }
+
     pub(crate) fn tables(&self, set: &NarHash) -> impl Iterator<Item = SignedTable<'_>> {
         self.court().tables(*set)
     }
@@ -176,6 +184,7 @@ impl Call {
         if self.request.reading.no_substitute || self.machine.group()?.is_none() {
             return Ok(None);
         }
+
         let call = self.for_results();
         let Some(set) = call.set_of_project(project)? else { return Ok(None) };
         if set.catalogue().is_none() || !call.relies_on_results()? {
@@ -184,6 +193,11 @@ impl Call {
 
         let store = self.machine.store()?;
         call.ask_mirrors(&store)?;
+        let reported = self.machine.group()?.map(|group| call.reported_sets(&group)).transpose()?;
+        if reported.iter().flatten().all(|reported| reported.nar != set.nar) {
+            return Ok(None);
+        }
+
         // The whole graph explains an invalid policy, a lapsed group, and a quorum with a proved cheat.
         let Ok(reports) = call.check_quorum(&store).and_then(|()| Reports::new(&call, &store))
         else {

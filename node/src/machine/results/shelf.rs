@@ -42,7 +42,9 @@ impl Shelf {
     pub(crate) fn load(&self, pages: &[Output]) -> Vec<Option<Vec<u8>>> {
         let cache = self.call.machine.cache();
         let cached = Vec::from_iter(pages.iter().map(|page| {
-            let archive = cache.get(cache_key(&page.nar).as_bytes())?;
+            let archive = cache
+                .get(cache_key(&page.nar).as_bytes())
+                .filter(|archive| archive.len() as u64 == page.size)?;
             if !self.store.contains(&page.nar)
                 && let Err(error) = self.add(&archive)
             {
@@ -95,14 +97,17 @@ impl Shelf {
         let _ = Stock::new(self.store.home()).add(Role::Step, [*nar]);
     }
 
-    /// A lying member could name a private archive, or a large one.
+    /// A lying member could name a private archive or a large one, or understate the size of a page.
     fn stored(&self, page: &Output) -> Option<Vec<u8>> {
         if !self.store.contains(&page.nar) || !self.store.is_shared_nar(&page.nar) {
             return None;
         }
 
         let archive = self.store.open_nar(&page.nar).ok();
-        if archive.as_ref().is_some_and(|archive| archive.size() > page::BYTES_MAX) {
+        if archive
+            .as_ref()
+            .is_some_and(|archive| archive.size() > page::BYTES_MAX || archive.size() != page.size)
+        {
             return None;
         }
         let intact = archive.filter(|archive| NarHash::from_archive(archive.bytes()) == page.nar);

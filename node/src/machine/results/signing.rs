@@ -35,9 +35,6 @@ use super::{
 };
 use crate::machine::{Call, Reach, Result};
 
-/// Number of replaced sets whose tables stay in a report, because projects are likely to have pinned them.
-pub(crate) const RECENT_SETS: usize = 3;
-
 /// The usual number of entries in one page of a table.
 const PAGE_ENTRIES: usize = 8;
 
@@ -187,12 +184,7 @@ impl<'d> Drafter<'d> {
         old: &BTreeMap<NarHash, Output>,
         stand: bool,
     ) -> Result<BTreeMap<NarHash, Output>> {
-        let sets = self
-            .call
-            .known_sets()?
-            .into_iter()
-            .take(1 + RECENT_SETS)
-            .chain(self.group.terms().packages.clone());
+        let sets = self.call.reported_sets(self.group)?.into_iter();
         let mut changes = BTreeMap::from_iter(sets.map(|set| (set.nar, Changes::new())));
 
         for (set, changes) in &mut changes {

@@ -187,7 +187,9 @@ pub fn judge(call: &Call, trust: &TrustState, listing: &Listing) -> Result<Optio
         }
         Place::Set(set) => {
             let project = Project::at(call.set_directory(set)?);
-            let package = judge_attribute(call, trust, &project, &listing.name, &listing.name)?;
+            let mut package = judge_attribute(call, trust, &project, &listing.name, &listing.name)?;
+            package.listed_version =
+                call.offer(set, &listing.name)?.and_then(|offer| offer.version);
             remember_actions(
                 call,
                 listing,
@@ -258,8 +260,11 @@ fn judge_program(
     }
     // The set of a program from the members' entries may never have been downloaded.
     let basis = Trail::read(call.machine.home(), program).and_then(|trail| trail.basis);
+    if let Some(basis) = basis {
+        return attempt(call, trust, &Project::at(call.set_place(&basis.set)), &from.attribute);
+    }
+
     let earlier = sets(call)?.into_iter().flat_map(|set| call.set_directory(&set));
-    let earlier = basis.map(|basis| call.set_place(&basis.set)).into_iter().chain(earlier);
     for directory in earlier.chain(call.machine.builtin.files.in_cache(call.machine.cache())) {
         if let Some(found) = attempt(call, trust, &Project::at(directory), &from.attribute)? {
             return Ok(Some(found));

@@ -115,6 +115,8 @@ pub struct JudgedPackage {
     pub total: usize,
     /// The output that is installed or pinned.
     pub installed: Option<NarHash>,
+    /// The version in the catalogue, which is known even if the evaluation is incomplete.
+    pub(super) listed_version: Option<String>,
     positions: BTreeMap<DerivationId, usize>,
 }
 
@@ -133,6 +135,7 @@ impl JudgedPackage {
             steps: Vec::new(),
             total: order.len(),
             installed: None,
+            listed_version: None,
             positions: BTreeMap::new(),
         };
         package.judge_steps(trust, &order, 0)?;
@@ -200,7 +203,7 @@ impl JudgedPackage {
     }
 
     pub fn version(&self) -> Option<&str> {
-        self.root()?.version.as_deref()
+        self.root().and_then(|root| root.version.as_deref()).or(self.listed_version.as_deref())
     }
 
     /// Returns the step that gives the package's outputs.

@@ -7,17 +7,12 @@ use attest::judgement::TrustState;
 use protocol::{id::ActionId, name::Name};
 use run::profile::{Installed, refuted};
 use store::Store;
-use trust::{
-    ledger::ClaimedResult,
-    policy::{Dissent, Policy},
-    resolve::OutputSource,
-    results::verdict::{Doubt, Support},
-    verdict::Outcome,
-};
+use trust::{policy::Policy, resolve::OutputSource, verdict::Outcome};
 
 use super::{
     listings::{self, Listing, Place},
     producers::{self, Wanted},
+    signed_programs::SignedProgram,
 };
 use crate::{
     machine::{Call, Result, notice::Notice, package_name::PackageName, results::reports::Reports},
@@ -133,52 +128,40 @@ fn judge_with_reports(
 ) -> Result<Option<Fault>> {
     let mut reports = Reports::new(call, store)?;
     reports.trust = reports.trust.map_policy(Policy::ageless);
-    let mut faults = step_faults(reports.trust.clone(), listing, trail)?;
+    let signed = SignedProgram::new(&reports, trail);
+    let mut trust = reports.trust.clone();
+    let mut faults = step_faults(trust.clone(), listing, trail)?;
+    let is_doubted =
+        reports.court().check().is_err() || signed.as_ref().is_some_and(SignedProgram::is_doubted);
 
     if call.partial_feed(store)?.is_some() {
-        let court = reports.court();
-        let entries_stand =
-            trail.basis.as_ref().zip(trail.steps.last()).is_some_and(|(basis, last)| {
-                court.count(&basis.supports, &last.action).accepted().is_some()
+        if signed.as_ref().is_some_and(SignedProgram::stands) {
+            faults.retain(|fault| {
+                fault.kind != FaultKind::Unaccepted || !fault.dissenters.is_empty()
             });
-        faults.retain(|fault| {
-            !entries_stand || fault.kind != FaultKind::Unaccepted || !fault.dissenters.is_empty()
-        });
-
-        let disputed = trail.steps.iter().find(|step| court.is_disputed(&step.action));
+        }
+        let disputed = trail.steps.iter().find(|step| reports.court().is_disputed(&step.action));
         faults.extend(
             disputed.map(|step| fault(listing, FaultKind::Disputed, step.action, Vec::new())),
         );
 
-        let is_doubtful = !faults.is_empty() || court.check() == Err(Doubt::Accusation);
-        if is_doubtful && !call.is_offline() {
+        if (is_doubted || !faults.is_empty()) && !call.is_offline() {
             call.ask_mirrors(store)?;
-            faults = step_faults(call.judgement(store, None)?, listing, trail)?;
+            trust = call.judgement(store, None)?;
+            faults = step_faults(trust.clone(), listing, trail)?;
         }
     }
 
-    let worst = faults.into_iter().min_by_key(|fault| fault.kind);
-    Ok(worst.or_else(|| other_entries(&reports, listing, trail)))
-}
-
-/// Finds the members who have since got other outputs for a program's name. Liars may have made up its
-/// steps, and no honest member would ever vote on those.
-fn other_entries(reports: &Reports, listing: &Listing, trail: &Trail) -> Option<Fault> {
-    let (basis, last) = trail.basis.as_ref().zip(trail.steps.last())?;
-    if reports.trust.policy().for_package(&last.name).dissent() == Dissent::Ignore {
-        return None;
+    if let Some(signed) = signed.filter(|_| faults.is_empty()) {
+        if let Some(real) = signed.real_trail(call, &trust, listing, is_doubted)? {
+            faults = step_faults(trust, listing, &real)?;
+        }
+        let dissenters = signed.dissenters();
+        if !dissenters.is_empty() {
+            faults.push(fault(listing, FaultKind::Disputed, signed.last.action, dissenters));
+        }
     }
-
-    let voters = reports.trust.voters();
-    let differs = |support: &Support| {
-        let result = support.claim(voters).map(|claim| claim.result);
-        support.stands(reports.trust.key_statuses())
-            && matches!(result, Some(ClaimedResult::Built { outputs, .. }) if !last.matches(&outputs))
-    };
-    let others = reports.supports(&basis.set, &basis.name).ok()?.into_iter().filter(differs);
-    let dissenters =
-        Vec::from_iter(others.filter_map(|support| voters.name_of(&support.key).cloned()));
-    (!dissenters.is_empty()).then(|| fault(listing, FaultKind::Disputed, last.action, dissenters))
+    Ok(faults.into_iter().min_by_key(|fault| fault.kind))
 }
 
 fn fault(listing: &Listing, kind: FaultKind, action: ActionId, dissenters: Vec<Name>) -> Fault {

@@ -167,8 +167,10 @@ fn from_entries(
                 ..Summary::accepted(&verdict)
             }))
         }
-        // Old votes might accept the package, but a list is not worth downloading all of them.
-        Err(Doubt::Quorum) if call.partial_feed(&reports.shelf.store)?.is_some() => {
+        // Old votes might accept the package, but a list is not worth them or an evaluation.
+        Err(Doubt::Quorum)
+            if reports.are_calm() || call.partial_feed(&reports.shelf.store)?.is_some() =>
+        {
             let Offer { version, description, .. } =
                 call.offer(set, &listing.name)?.unwrap_or_default();
             let supports = reports.supports(&set.nar, &listing.name).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! One round of requests. It begins again whenever an answer changes whom it must ask, or for what.
+//! One round of requests. It begins again whenever an answer changes its sources or its requests.
 
 use std::sync::Arc;
 
