@@ -19,7 +19,7 @@ from pathlib import Path
 sys.path += [str(Path(__file__).resolve().parents[1] / path) for path in ("network/lab", "spec/reader")]
 
 from encoding import encode  # noqa: E402
-from network import ASSIZE, REPOSITORY, Lab, until  # noqa: E402
+from network import ASSIZE, REPOSITORY, Lab  # noqa: E402
 
 PROGRAMS = ["lua", "jq", "xz", "tree"]
 RUNS = 5
@@ -77,8 +77,7 @@ def found(member, options):
     link = member.json(f"group start club --as alice {options} --yes")["link"]
     member.run("group build")
     member.start()
-    until(lambda: "; 0 left" in member.log(), seconds=600)
-    return link
+        return link
 
 
 def nix_cache(lab, member):
@@ -97,7 +96,9 @@ def programs(lab, store):
     environment = os.environ | {"ASSIZE_HOME": store, "ASSIZE_CACHE": store}
     subprocess.check_call([ASSIZE, "-q", "build", "--builtin", *PROGRAMS], env=environment)
     member = lab.server("member")
-    subprocess.check_call(["cp", "-a", *Path(store).glob("[!m]*"), member.store])
+    # The member gets a new key, because a copied one must not sign.
+    kept = [path for path in Path(store).iterdir() if path.name not in ("keys", "modules")]
+    subprocess.check_call(["cp", "-a", *kept, member.store])
 
     address = f"/ip4/{member.ip}/tcp/4720"
     member.configure(f"{{ network: {{ listen: ['/ip4/127.0.0.1/tcp/4721'], external: ['{address}'] }} }}")

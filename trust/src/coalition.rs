@@ -19,6 +19,7 @@ use protocol::{
 use serde::Serialize;
 
 use crate::{
+    collections::inserted,
     ledger::{Claims, CountedVote, Ineligible},
     limits,
     policy::{Agreement, PackagePolicy, Policy, PolicySection, ProofRule, Rule, VoterTable},
@@ -77,7 +78,7 @@ pub fn who_can_fool(
     }
     let (chosen, smallest) = search.smallest(all);
     let operators = search.chosen_operators(&chosen);
-    let operators: BTreeSet<Name> = operators.into_iter().cloned().collect();
+    let operators: BTreeSet<Name> = inserted(operators.into_iter().cloned());
     let voters = search.operator_of.iter().filter(|(_, operator)| operators.contains(**operator));
     let voters = voters.map(|(name, _)| (*name).clone()).collect();
     Exposure::Coalition { operators, voters, smallest }

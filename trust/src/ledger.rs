@@ -31,6 +31,7 @@ use protocol::{
 use serde::Serialize;
 
 use crate::{
+    collections::inserted,
     key_status::{Invalidation, KeyStatus, KeyStatuses},
     limits,
     roster::{self, Roster},
@@ -588,7 +589,7 @@ impl Claims {
         unknown_keys: usize,
         as_of: Arc<BTreeMap<Name, u64>>,
     ) -> Self {
-        let sides: BTreeSet<&Outputs> = votes.iter().map(|(_, vote)| &vote.outputs).collect();
+        let sides: BTreeSet<&Outputs> = inserted(votes.iter().map(|(_, vote)| &vote.outputs));
         let sides: Vec<Outputs> = sides.into_iter().cloned().collect();
         let compact = |(position, vote): &(usize, CountedVote)| {
             let side =

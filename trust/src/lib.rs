@@ -30,6 +30,8 @@
 pub mod agreement;
 pub mod audit;
 pub mod coalition;
+#[doc(hidden)]
+pub mod collections;
 mod compat;
 pub mod date;
 pub mod group;

@@ -34,10 +34,3 @@ pub fn describe(error: &dyn std::error::Error) -> String {
         .source()
         .map_or_else(|| error.to_string(), |cause| format!("{error}: {}", describe(cause)))
 }
-
-/// Like `collect`, which for a `BTreeMap` adds a sorting algorithm for each type to the module.
-fn inserted<T, C: Default + Extend<T>>(items: impl IntoIterator<Item = T>) -> C {
-    let mut all = C::default();
-    all.extend(items);
-    all
-}

@@ -20,13 +20,13 @@ use sandbox::{
     vfs::{Quota, Vfs},
     wasi::{self, Log, Terminal, World},
 };
+use trust::collections::inserted;
 
 use crate::{
     Result,
     archives::{self, Archives},
     engine::Browser,
     host::{self, Channel},
-    inserted,
 };
 
 /// The files are in this module's memory, which has at most 4 GiB.

@@ -15,6 +15,7 @@ use protocol::{
 use serde_json::{Value, json};
 use trust::{
     coalition::{Exposure, who_can_fool},
+    collections::inserted,
     key_status::Invalidation,
     ledger::{
         ActionClaim, CheckedProofs, ClaimedResult, Claims, ExclusionReason, Execution, Ineligible,
@@ -26,7 +27,7 @@ use trust::{
     verdict::{Outcome, Verdict},
 };
 
-use crate::{Result, describe, feeds::Feeds, inserted};
+use crate::{Result, describe, feeds::Feeds};
 
 /// Maximum number of engines that are shown for one voter.
 const ENGINES_MAX: usize = 8;

@@ -60,6 +60,7 @@ pub(super) struct Outcome {
 }
 
 #[derive(Serialize, Deserialize)]
+#[allow(clippy::large_enum_variant, reason = "an answer has only one end")]
 enum End {
     Failed(EvalError),
     Made(Outcome),

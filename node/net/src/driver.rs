@@ -363,9 +363,7 @@ impl Driver {
         let peers = PeersFile::new(&home);
         let peers_path = peers.path().to_owned();
         let mut additional = Peers::default();
-        for address in more_peers {
-            additional.add(address)?;
-        }
+        more_peers.iter().try_for_each(|address| additional.add(address).map(drop))?;
         let mut driver = Self {
             swarm,
             panics,

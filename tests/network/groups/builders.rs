@@ -98,8 +98,8 @@ fn failure_and_deadline_keep_the_other_votes() {
                for n in ['trap', 'spin'] }\" >>set/build.jsonnet
              change club --as alice --packages set --mirror $URL/alice ");
     club.exits(100, "alice group build trap a").has("1 done, 1 failed");
-    club.ok("alice group build a spin --for 3s").has("1 done, 0 failed, 1 left");
-    // The failed package has needed `b`, so that has a vote.
+    // The failed package has needed `b`, so that is finished.
+    club.ok("alice group build spin b --for 3s").has("1 done, 0 failed, 1 left");
     club.ok("alice --json push $DEST/alice | jq -r .data.link >link; join dave; dave fetch a b");
 }
 

@@ -77,8 +77,18 @@ fn inner_step(club: &Club) -> ActionId {
     club.ok(&format!("alice -q --json why --all app | jq -j '{query}'")).text.parse().unwrap()
 }
 
-/// Lets Carol sign another output for the inner step `part`.
+fn retract_inner_step(club: &Club) {
+    let (action, carol) =
+        (inner_step(club), club.ok("carol -q key show").text.trim().parse().unwrap());
+    let claims = club.machine("carol").store().claims(&action).unwrap();
+    let vote =
+        claims.iter().map(|signed| signed.statement()).find(|vote| vote.attester == carol).unwrap();
+    club.ok(&format!("carol attest retract {}", vote.seq));
+}
+
+/// Lets Carol replace her vote on the inner step `part` with one for another output.
 fn dissent(club: &Club) {
+    retract_inner_step(club);
     let wrong = club.ok("alice -q build a --json | field action").text.parse().unwrap();
     let outputs = club.machine("alice").store().realisation(&wrong).unwrap().unwrap().outputs;
     let action = inner_step(club);
@@ -122,12 +132,7 @@ fn retraction_of_an_inner_step_ends_an_entry_for_good() {
     club.ok("change --policy '3 of alice,bob,carol'; push alice; for who in bob carol dave; do $who join club.group -y; done
         push bob carol; cp -r $DEST before; dave install app; dave remove app");
 
-    let (action, carol) =
-        (inner_step(&club), club.ok("carol -q key show").text.trim().parse().unwrap());
-    let claims = club.machine("carol").store().claims(&action).unwrap();
-    let vote =
-        claims.iter().map(|signed| signed.statement()).find(|vote| vote.attester == carol).unwrap();
-    club.ok(&format!("carol attest retract {}", vote.seq));
+    retract_inner_step(&club);
     club.ok("push carol; dave group show; cp -a dave informed; dave install app").has("built part");
     club.ok("rm -r dave $DEST; mv informed dave; cp -r before $DEST; dave install app")
         .has("built part");

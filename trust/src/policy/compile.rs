@@ -17,6 +17,7 @@ use super::{
     Preset, ProofRule, Rule, Terms, Voter, VoterPool, VoterTable, rule::Agreement,
 };
 use crate::{
+    collections::inserted,
     compat,
     date::Day,
     limits,
@@ -618,7 +619,7 @@ impl<'a> Compiler<'a> {
         if !elements.iter().all(plain) {
             return fail(at, PolicyFault::DistinctNested);
         }
-        let voters = elements.iter().flat_map(Rule::leaves).collect::<BTreeSet<_>>().len();
+        let voters = inserted::<_, BTreeSet<_>>(elements.iter().flat_map(Rule::leaves)).len();
         if voters < need {
             return fail(at, PolicyFault::TooHigh { need: need as u64, of: voters });
         }
@@ -631,7 +632,7 @@ impl<'a> Compiler<'a> {
 
     fn operators(&self, elements: &[Rule]) -> usize {
         let voters = elements.iter().flat_map(Rule::leaves);
-        voters.map(|voter| &self.voters[voter].operator).collect::<BTreeSet<_>>().len()
+        inserted::<_, BTreeSet<_>>(voters.map(|voter| &self.voters[voter].operator)).len()
     }
 
     fn all_voters(&self) -> Vec<Rule> {
@@ -686,8 +687,10 @@ fn distinct(object: &Object, at: &str) -> Result<BTreeSet<Attribute>, PolicyErro
         named.map_or_else(|| expected(&at, "`operator`, `arch`, `os` or `engine`", value), Ok)
     };
     match value {
-        Value::Array(values) if !values.is_empty() => values.iter().map(parse_attribute).collect(),
-        value => parse_attribute(value).map(|attribute| BTreeSet::from([attribute])),
+        Value::Array(values) if !values.is_empty() => {
+            values.iter().map(parse_attribute).collect::<Result<Vec<_>, _>>().map(inserted)
+        }
+        value => parse_attribute(value).map(|attribute| inserted([attribute])),
     }
 }
 

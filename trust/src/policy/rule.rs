@@ -6,7 +6,7 @@ use protocol::{name::Name, statement::Platform};
 use serde::Serialize;
 
 use super::{VoterTable, list};
-use crate::roster::EVERYONE;
+use crate::{collections::inserted, roster::EVERYONE};
 
 /// A rule that decides which voters must agree.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -195,7 +195,7 @@ impl AtLeast {
         let distinct = self.distinct.iter().map(|attribute| {
             let mut values: BTreeSet<&Name> = BTreeSet::new();
             let mut on_any_platform = 0;
-            for voter in self.elements.iter().flat_map(Rule::leaves).collect::<BTreeSet<_>>() {
+            for voter in inserted::<_, BTreeSet<_>>(self.elements.iter().flat_map(Rule::leaves)) {
                 match (attribute, agrees(voter)) {
                     (_, None) => {}
                     (Attribute::Operator, Some(_)) => {

@@ -126,10 +126,11 @@ impl Agenda {
             for job in jobs {
                 packages.push(match tables.own_package(&job.set, &job.attribute) {
                     Signed::Known(package) => examiner.take_stock(&job.set, package),
-                    Signed::Absent => {
+                    // A package may be finished as a part of another. That is worth a look only if it was named.
+                    Signed::Absent if self.is_whole => {
                         Package { attribute: job.attribute.clone(), ..Package::default() }
                     }
-                    Signed::Open => {
+                    Signed::Absent | Signed::Open => {
                         evaluated.insert((job.set.nar, job.attribute.clone()));
                         examiner.examine(&job.set, &job.attribute)?.package
                     }

@@ -23,7 +23,7 @@ use crate::{
         results::catalogues,
     },
     tools::Tools,
-    trails::Trail,
+    trails::{Basis, Trail},
 };
 
 /// Maximum duration of one search. The next search goes on from there, because of the cache.
@@ -253,17 +253,15 @@ fn judge_program(
         let trust = call.judgement(&call.machine.store()?, None)?;
         return attempt(&call, &trust, &from.into(), &author.reference().to_string());
     }
+    if let Some(basis) = Trail::read(call.machine.home(), program).and_then(|trail| trail.basis) {
+        return judge_signed_program(call, trust, command, program, &basis);
+    }
+
     let found = attempt(call, trust, &from.into(), &from.attribute)?;
     let is_of_project = from.file.as_ref().is_some_and(|file| !call.machine.is_set(file));
     if found.is_some() || is_of_project || !matches!(name, PackageName::Attribute(_)) {
         return Ok(found);
     }
-    // The set of a program from the members' entries may never have been downloaded.
-    let basis = Trail::read(call.machine.home(), program).and_then(|trail| trail.basis);
-    if let Some(basis) = basis {
-        return attempt(call, trust, &Project::at(call.set_place(&basis.set)), &from.attribute);
-    }
-
     let earlier = sets(call)?.into_iter().flat_map(|set| call.set_directory(&set));
     for directory in earlier.chain(call.machine.builtin.files.in_cache(call.machine.cache())) {
         if let Some(found) = attempt(call, trust, &Project::at(directory), &from.attribute)? {
@@ -271,6 +269,29 @@ fn judge_program(
         }
     }
     Ok(None)
+}
+
+/// Judges the recipe of a program from the members' entries. Its set is known, but may never have been
+/// downloaded, and neither may the outputs that its evaluation reads.
+fn judge_signed_program(
+    call: &Call,
+    trust: &TrustState,
+    command: &str,
+    program: &Installed,
+    basis: &Basis,
+) -> Result<Option<JudgedPackage>> {
+    let project = Project::at(call.set_place(&basis.set));
+    let mut package = match judge_attribute(call, trust, &project, &basis.name, command) {
+        Err(Error::Interrupted) => return Err(Error::Interrupted),
+        Err(_) => return Ok(None),
+        Ok(package) => package,
+    };
+
+    package.installed = Some(program.nar);
+    package.listed_version = program.version.as_ref().map(Name::to_string);
+    let is_recipe = package.evaluation.is_incomplete
+        || package.last_step().is_some_and(|last| last.may_give(&program.nar));
+    Ok(is_recipe.then_some(package))
 }
 
 /// Passes the packages that have one of the `wanted` actions to `found`, with the user's own first.

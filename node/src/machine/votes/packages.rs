@@ -115,7 +115,7 @@ pub struct JudgedPackage {
     pub total: usize,
     /// The output that is installed or pinned.
     pub installed: Option<NarHash>,
-    /// The version in the catalogue, which is known even if the evaluation is incomplete.
+    /// The version in the catalogue or of the installed program, which is known even if the evaluation is incomplete.
     pub(super) listed_version: Option<String>,
     positions: BTreeMap<DerivationId, usize>,
 }
