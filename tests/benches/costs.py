@@ -77,7 +77,7 @@ def found(member, options):
     link = member.json(f"group start club --as alice {options} --yes")["link"]
     member.run("group build")
     member.start()
-        return link
+    return link
 
 
 def nix_cache(lab, member):

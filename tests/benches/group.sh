@@ -13,7 +13,7 @@ if [[ $1 = found* ]]; then
   [ "$1" = found ] || only=(--only jq) rows=('set jq')
   for n in 1 2 3; do members+=("m$n=$(as "$PWD/admin" push mirror --key-file $n.key --new)"); done
   echo '{ fetch: { offline: true } }' >admin/config.jsonnet
-  as "$PWD/admin" -q group draft club --member "${members[@]}" --mirror "$url" "${only[@]}" >club.group
+  as "$PWD/admin" -q group draft club --format 2 --member "${members[@]}" --mirror "$url" "${only[@]}" >club.group
   as "$PWD/admin" -q group sign club.group --yes
   as "$PWD/admin" -q join club.group --yes
   as "$PWD/admin" -q push mirror --json | jq -r .data.link >link.txt

@@ -21,6 +21,8 @@ use super::{club::Club, long_feeds::grow, servers::Host};
 const HAS_SET: &str =
     "has_set() { $1 nar ls $(alice -q group draft | jq -r '.packages[-1].nar') &>/dev/null; }";
 
+const DISPUTE: &str = "`app`'s step `part` is disputed: carol";
+
 /// All members have built `app`, and Carol's feed is long.
 fn club() -> Club {
     let mut club = Club::new(Host::nginx(""));
@@ -119,11 +121,13 @@ fn daily_commands_need_no_set_and_no_old_votes() {
 fn dissent_on_an_inner_step_holds_in_a_tail_and_in_a_report() {
     let club = club();
     dissent(&club);
-    club.exits(11, "push carol; dave install app").has("carol");
+    club.ok("push carol; dave install app").has(DISPUTE).has("built part");
 
     // The dissent is now before the last report.
     grow(&club, 3000..3200);
-    club.exits(11, "carol group build a; push carol; join erin; erin install app").has("carol");
+    club.ok("carol group build a; push carol; join erin; erin install app")
+        .has(DISPUTE)
+        .has("built part");
 }
 
 #[test]
@@ -153,10 +157,9 @@ fn withheld_report_counts_as_a_possible_dissent() {
     );
     let page =
         results::signed_report(&outline.unwrap().last_report.unwrap().statement().body).unwrap();
-    club.exits(
-        11,
-        &format!("rm $DEST/*/archives/{}.zst; join erin; erin install app", bare(&page.nar)),
-    );
+    club.ok(&format!("rm $DEST/*/archives/{}.zst; join erin; erin install app", bare(&page.nar)))
+        .has(DISPUTE)
+        .has("built part");
 }
 
 #[test]
