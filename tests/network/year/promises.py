@@ -65,7 +65,7 @@ ADVICE = {
     "run `assize join` to review": lambda world, machine: machine.can("join --yes"),
     "^dissent": remove_liars,
     "to run `assize node start`": call_members,
-    "(mend it|supply it again) with `assize group change --packages`": publish_again,
+    "(mend it|supply it again|lost catalogue) with `assize group change --packages": publish_again,
 }
 
 

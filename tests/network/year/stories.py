@@ -239,7 +239,9 @@ class Care(Story):
         events.backup(self.world, "ann")
         for _ in range(3):
             self.assertTrue(self.world.change())
-        until(lambda: self.has_newest(ben) and len(self.world.documents(ben)) == 4)
+        # Ann will learn the length of the lost branch from Ben's acknowledgement.
+        last_id = self.world.last_link.rpartition("-")[2]
+        until(lambda: last_id in self.ann.run("--json attest list ben"), pause=1)
         self.world.stop(ben)
         events.restore(self.world, "ann")
         self.ann.run("attest publish --force")

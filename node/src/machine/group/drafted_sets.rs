@@ -76,7 +76,14 @@ impl Call {
 
     /// Returns the packages of `new` that the members have built so far, or all if they built all.
     fn kept_attributes(&self, last: &PackageSet, new: &Tree) -> Result<Vec<String>> {
-        let last = self.with_list(last)?;
+        let last = match self.with_list(last) {
+            Ok(listed) => listed,
+            // Of a lost catalogue, the document still tells how many packages the members have built.
+            Err(error) => {
+                let all = self.attributes(new, &[])?;
+                return if all.len() == last.count() { Ok(all) } else { Err(error) };
+            }
+        };
         let before = BTreeSet::from_iter(&last.attributes);
         // A set that is lost or broken must still be replaceable.
         let all = self.tree_from_peers(last.archive()).and_then(|tree| self.attributes(&tree, &[]));
