@@ -41,6 +41,7 @@ mod frontend;
 pub mod notice;
 #[doc(hidden)]
 pub mod package_name;
+mod peers;
 #[doc(hidden)]
 pub mod prebuilt;
 #[doc(hidden)]
@@ -88,6 +89,7 @@ pub use self::{
         programs::{Compiled, Package},
     },
     package_name::{AuthorLink, is_release_file},
+    peers::{COMMAND_CAPACITY, LocalNode, Reach},
     project::{
         evaluation::{label, single_root},
         locating::Project,
@@ -100,7 +102,6 @@ pub use self::{
     settings::{generate_config, is_generated_config},
     votes::{
         judging::{ListedSource, Target, list_sources, ran_without_outputs},
-        peers::{COMMAND_CAPACITY, LocalNode, Reach},
         signing::{SignedBuilds, decrypt_key, passphrase_line},
     },
     worker::worker,
@@ -168,8 +169,8 @@ pub struct Machine {
     config_file: PathBuf,
     cache: Arc<OnceLock<Cache>>,
     /// The temporary node. All clones share it, because a second node would have the same peer id.
-    local_node: Arc<Mutex<Option<votes::peers::LocalAccess>>>,
-    /// The temporary nodes that a [`votes::peers::NodeKeeper`] keeps running.
+    local_node: Arc<Mutex<Option<peers::LocalAccess>>>,
+    /// The temporary nodes that a [`peers::NodeKeeper`] keeps running.
     kept_nodes: Arc<Mutex<Option<Vec<LocalNode>>>>,
     /// The sets of the group whose files in the cache were checked recently, with that time.
     checked_sets: Arc<Mutex<BTreeMap<NarHash, Instant>>>,

@@ -185,9 +185,9 @@ def growth(what, counts):
     smallest = first_commands(150, 0)
     for count in map(int, counts):
         figures = first_commands(count, 0) if what == "packages" else first_commands(150, count)
-        join_time, join_bytes, time_, bytes_ = (new / old for new, old in zip(figures, smallest, strict=True))
-        print(f"{count} {what}: join takes {join_time:.2f} times the time and {join_bytes:.2f} times the bytes;", end=" ")
-        print(f"install takes {time_:.2f} and {bytes_:.2f} times ({figures[2]:.2f} s, {figures[3]} bytes)", flush=True)
+        ratios = [new / old for new, old in zip(figures, smallest, strict=True)]
+        for command, (time_ratio, byte_ratio) in {"join": ratios[:2], "install": ratios[2:]}.items():
+            print(f"{count} {what}: {command} takes {time_ratio:.2f} times the time, {byte_ratio:.2f} times the bytes")
 
 
 if sys.argv[1] == "programs":

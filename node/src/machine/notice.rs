@@ -157,7 +157,7 @@ pub enum Notice<'n> {
         key: &'n AttesterKey,
         name: Option<&'n Name>,
     },
-    FalseEntry(&'n super::results::checking::FalseEntry),
+    FalseEntry(&'n FalseEntry),
     /// The group has a new package set, which may still be waiting.
     SetUpdate(&'n SetUpdate),
     /// A package comes from an earlier set.
@@ -207,4 +207,12 @@ pub struct Recipe {
     /// The directory for its files. An interrupted run continues there.
     pub work: PathBuf,
     pub paths: super::Paths,
+}
+
+/// An entry that its signer's votes, or the set, do not bear out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FalseEntry {
+    pub key: AttesterKey,
+    pub member: Name,
+    pub package: String,
 }

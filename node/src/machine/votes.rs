@@ -5,7 +5,6 @@ pub mod judging;
 pub(crate) mod lineage;
 pub mod listings;
 pub mod packages;
-pub(crate) mod peers;
 pub mod producers;
 pub mod programs;
 pub(crate) mod roster;

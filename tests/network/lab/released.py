@@ -41,9 +41,15 @@ class Released(LabCase):
         alice.run("group change --packages set --delay 0s --yes")
         until(lambda: dave.can("fetch c"))
 
+
+class ReleasedGroup(LabCase):
+    """The earlier release must be one whose groups can do without mirrors."""
+
     def test_old_user_is_served_until_the_admin_changes_the_format(self):
-        alice = self.lab.server("alice", assize=self.released)
-        old, dave = self.lab.laptop("old", assize=self.released), self.lab.laptop("dave")
+        self.lab.write_set("{ a: filled('a'), b: filled('b') }", a=1, b=1)
+        released = os.environ["ASSIZE_RELEASED"]
+        alice = self.lab.server("alice", assize=released)
+        old, dave = self.lab.laptop("old", assize=released), self.lab.laptop("dave")
         old.join(self.lab.found(alice, [alice], "--only a"))
         old.run("fetch a --wait 60")
 
@@ -54,4 +60,4 @@ class Released(LabCase):
 
         dave.join(alice.json("group change --format 3 --yes")["link"])
         dave.run("fetch b --wait 60")
-        self.assertIn("newer version of Assize", old.shell("assize group show").stderr)
+        self.assertIn("knows a version 3", old.shell("assize group show").stderr)

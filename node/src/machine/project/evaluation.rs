@@ -4,8 +4,9 @@ use std::{collections::BTreeSet, path::PathBuf};
 
 use eval::{Evaluation, Mode, Root};
 use local::source;
-use protocol::id::DerivationId;
-use store::Store;
+use protocol::{graph::Graph, id::DerivationId};
+use store::{LookupError, Store};
+use trust::resolve::ResolveError;
 
 use crate::machine::{
     Call, Machine, Project, ProjectError, Result,
@@ -112,4 +113,26 @@ pub fn single_root<'e>(evaluation: &'e Evaluation, attribute: &str) -> Result<&'
 
 pub(crate) fn roots(evaluation: &Evaluation) -> BTreeSet<DerivationId> {
     evaluation.roots.iter().map(|root| root.derivation).collect()
+}
+
+/// Returns the derivations that the roots need or the recipe has read, each after its inputs.
+pub(crate) fn inputs_first(
+    evaluation: &Evaluation,
+) -> Result<Vec<DerivationId>, ResolveError<LookupError>> {
+    let all = evaluation.derivations.keys().copied().collect();
+    let graph = Graph::new(&evaluation.derivations, &all)?;
+    let nodes = graph.nodes();
+    let mut waiting = Vec::from_iter(nodes.iter().map(|node| node.dependencies.len()));
+    let mut ready = Vec::from_iter((0..nodes.len()).filter(|index| waiting[*index] == 0));
+    let mut order = Vec::with_capacity(nodes.len());
+    while let Some(index) = ready.pop() {
+        order.push(&nodes[index]);
+        for dependent in &nodes[index].dependents {
+            waiting[*dependent] -= 1;
+            ready.extend((waiting[*dependent] == 0).then_some(*dependent));
+        }
+    }
+    let roots = roots(evaluation);
+    order.sort_by_key(|node| node.dependents.is_empty() && roots.contains(&node.id));
+    Ok(order.iter().map(|node| node.id).collect())
 }

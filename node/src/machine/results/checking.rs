@@ -13,7 +13,6 @@ use protocol::{
     evidence::Evidence,
     id::{ActionId, NarHash},
     key::AttesterKey,
-    name::Name,
     output::Output,
     statement::{Body, Signed},
 };
@@ -31,18 +30,13 @@ use trust::{
 };
 
 use super::{details, reports::Reports};
-use crate::machine::{Call, Error, Project, Result, notice::Notice};
+use crate::machine::{
+    Call, Error, Project, Result,
+    notice::{FalseEntry, Notice},
+};
 
 /// Time after which a command checks no further entry. The next one goes on from there.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(10);
-
-/// An entry that its signer's votes, or the set, do not bear out.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FalseEntry {
-    pub key: AttesterKey,
-    pub member: Name,
-    pub package: String,
-}
 
 /// The result of [`Call::check_results`].
 pub struct Checked {

@@ -8,6 +8,7 @@ use std::{
     sync::Arc,
 };
 
+use bom::bill::Bill;
 use eval::{About, Evaluation, Mode, Root};
 use protocol::{
     action::Action,
@@ -23,9 +24,7 @@ use store::Store;
 use trust::results::{Details, Package, Step};
 
 use super::catalogues::permissions;
-use crate::machine::{
-    Call, Error, Project, Result, install::saved_bills, votes::packages::inputs_first,
-};
+use crate::machine::{Call, Error, Project, Result, project::evaluation::inputs_first};
 
 const FORMAT: Format = Format { name: "note", version: 1 };
 
@@ -109,11 +108,7 @@ pub(super) fn from_evaluation(
         description: root.description.clone(),
         access: permissions(&root.access),
     };
-    Ok(Some(Details {
-        package,
-        steps,
-        bill: json!(saved_bills::from_evaluation(evaluation, None)),
-    }))
+    Ok(Some(Details { package, steps, bill: json!(Bill::new(&evaluation.derivations, root)) }))
 }
 
 /// Returns the root that the evaluation of an entry's package would have, unless its fields are invalid.

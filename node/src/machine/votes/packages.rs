@@ -11,21 +11,19 @@ use eval::Evaluation;
 use protocol::{
     action::Action,
     derivation::Derivation,
-    graph::Graph,
     id::{ActionId, DerivationId, NarHash},
     name::Name,
     output::Outputs,
 };
 use serde::{Deserialize, Serialize};
-use store::LookupError;
 use trust::{
     provenance::{Producer, Provenance},
-    resolve::{OutputSource, ResolveError},
+    resolve::OutputSource,
     verdict::{Outcome, Verdict},
 };
 
 use crate::{
-    machine::{Result, project::evaluation::roots},
+    machine::{Result, project::evaluation::inputs_first},
     provenance::JudgedProvenance,
 };
 
@@ -282,26 +280,4 @@ impl JudgedPackage {
         let last = self.steps.last().filter(|_| is_whole);
         last.into_iter().flat_map(Step::voters).filter(is_everywhere).collect()
     }
-}
-
-/// Returns the derivations that the roots need or the recipe has read, each after its inputs.
-pub(crate) fn inputs_first(
-    evaluation: &Evaluation,
-) -> Result<Vec<DerivationId>, ResolveError<LookupError>> {
-    let all = evaluation.derivations.keys().copied().collect();
-    let graph = Graph::new(&evaluation.derivations, &all)?;
-    let nodes = graph.nodes();
-    let mut waiting = Vec::from_iter(nodes.iter().map(|node| node.dependencies.len()));
-    let mut ready = Vec::from_iter((0..nodes.len()).filter(|index| waiting[*index] == 0));
-    let mut order = Vec::with_capacity(nodes.len());
-    while let Some(index) = ready.pop() {
-        order.push(&nodes[index]);
-        for dependent in &nodes[index].dependents {
-            waiting[*dependent] -= 1;
-            ready.extend((waiting[*dependent] == 0).then_some(*dependent));
-        }
-    }
-    let roots = roots(evaluation);
-    order.sort_by_key(|node| node.dependents.is_empty() && roots.contains(&node.id));
-    Ok(order.iter().map(|node| node.id).collect())
 }
