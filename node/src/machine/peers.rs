@@ -42,12 +42,15 @@ pub enum Reach {
 
 /// A temporary node in this process, which runs until it is dropped.
 #[derive(Clone)]
-pub struct LocalNode(Arc<RunningNode>);
+pub struct LocalNode {
+    commands: mpsc::Sender<Command>,
+    /// The last clone stops the node.
+    running: Option<Arc<RunningNode>>,
+}
 
 struct RunningNode {
-    commands: mpsc::Sender<Command>,
-    runtime: Option<Runtime>,
-    running: Option<JoinHandle<()>>,
+    runtime: Runtime,
+    running: JoinHandle<()>,
 }
 
 /// The way to a temporary node, for as long as that runs.
@@ -69,9 +72,11 @@ impl Drop for NodeKeeper {
     }
 }
 
-impl Drop for RunningNode {
+impl Drop for LocalNode {
     fn drop(&mut self) {
-        if let (Some(runtime), Some(running)) = (self.runtime.take(), self.running.take()) {
+        if let Some(RunningNode { runtime, running }) =
+            self.running.take().and_then(Arc::into_inner)
+        {
             // When the node shuts down, it records partial downloads. If this takes longer than the
             // timeout, these downloads start from the beginning next time.
             let end = async {
@@ -167,7 +172,7 @@ impl Call {
             }
             (Reach::Peers | Reach::LocalNetwork, None) => {
                 let local = self.machine.start_node(store, self.is_brief()?)?;
-                (Some(NodeClient::InProcess(local.0.commands.clone())), Some(local))
+                (Some(NodeClient::InProcess(local.commands.clone())), Some(local))
             }
         })
     }
@@ -212,11 +217,8 @@ impl Machine {
             runtime.spawn(driver.run(heard))
         };
 
-        let node = LocalNode(Arc::new(RunningNode {
-            commands,
-            runtime: Some(runtime),
-            running: Some(running),
-        }));
+        let node =
+            LocalNode { commands, running: Some(Arc::new(RunningNode { runtime, running })) };
         if let Some(kept) = &mut *self.kept_nodes.lock().unwrap_or_else(PoisonError::into_inner) {
             kept.push(node.clone());
         }
