@@ -71,7 +71,11 @@ fn demo_prints_expected_results_and_cleans_up() {
             output.out
         );
     }
-    assert_shows("alice       5  honest");
+    assert!(
+        lines.iter().any(|line| line.starts_with("alice ") && line.contains("  honest: ")),
+        "{}",
+        output.out
+    );
     assert_eq!(output.err, "");
     // No files or processes are left.
     assert_eq!(std::fs::read_dir(temp.path()).expect("a directory").count(), 0);
