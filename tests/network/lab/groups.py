@@ -160,7 +160,7 @@ class Groups(LabCase):
         alice, bob = self.lab.server("alice"), self.lab.laptop("bob")
         sources = f"--node self --mirror http://{first.ip} http://{second.ip} --push first/www"
         link = self.lab.found(alice, [alice, bob], sources)
-        self.assertEqual(alice.json("group show")["document"]["format"], 1)
+        self.assertEqual(alice.json("group show")["document"]["format"], 3)
         bob.join(link)
         bob.start("--push second/www")
         until(lambda: is_done(alice) and is_done(bob) and bob.can("why a"))
