@@ -117,7 +117,8 @@ def obstacle_for_results(world):
     if done.returncode != 0:
         return f"no results: {done.stderr[-900:]}"
     world.installed(world.visitor)
-    if world.visitor.has(world.newest_set()["nar"]):
+    # A member who is away may have the only copy of a page, which then counts as a possible dissent.
+    if not world.away and world.visitor.has(world.newest_set()["nar"]):
         return "no results: a newcomer has downloaded the set"
     return None
 
