@@ -94,6 +94,8 @@ pub(crate) fn config(tier: Tier) -> Config {
         .wasm_function_references(false)
         .wasm_wide_arithmetic(false)
         .wasm_custom_page_sizes(false)
+        // The default depends on a variable, which the process that compiles does not get.
+        .wasm_backtrace_details(wasmtime::WasmBacktraceDetails::Enable)
         // The thread that serves a port would be missing after a `fork`.
         .macos_use_mach_ports(false)
         .max_wasm_stack(WASM_STACK_BYTES)

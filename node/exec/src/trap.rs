@@ -1,7 +1,7 @@
 //! Describes how an instance in wasmtime has ended.
 
 use sandbox::wasi::End;
-use wasmtime::{ThrownException, Trap, WasmBacktrace};
+use wasmtime::{FrameInfo, FrameSymbol, ThrownException, Trap, WasmBacktrace};
 
 use super::limits::Limiter;
 
@@ -52,17 +52,33 @@ pub fn trap_message(error: &wasmtime::Error) -> String {
     }
 }
 
-/// Returns the WebAssembly frames of a trap, innermost first, each with its offset and name.
+/// Returns the WebAssembly frames of a trap, innermost first, each with its offset and name. A module
+/// with debug information also gives files and lines, and the functions that were inlined.
 pub fn backtrace_frames(backtrace: &WasmBacktrace) -> Vec<String> {
-    let frame = |frame: &wasmtime::FrameInfo| {
-        let name = frame.func_name().map_or_else(
-            || format!("wasm-function[{}]", frame.func_index()),
-            |name| name.escape_debug().take(200).collect(),
-        );
-        match frame.module_offset() {
-            Some(at) => format!("{at:#x} {name}"),
-            None => name,
-        }
-    };
-    backtrace.frames().iter().take(BACKTRACE_FRAMES_MAX).map(frame).collect()
+    backtrace.frames().iter().flat_map(describe).take(BACKTRACE_FRAMES_MAX).collect()
+}
+
+fn describe(frame: &FrameInfo) -> Vec<String> {
+    let offset = frame.module_offset().map(|at| format!("{at:#x} ")).unwrap_or_default();
+    let name =
+        frame.func_name().map_or_else(|| format!("wasm-function[{}]", frame.func_index()), plain);
+    let Some((own, inlined)) = frame.symbols().split_last() else { return vec![offset + &name] };
+
+    let inlined = inlined.iter().map(|symbol| {
+        format!("{offset}{}{}", plain(symbol.name().unwrap_or("(inlined)")), place(symbol))
+    });
+    inlined.chain([format!("{offset}{name}{}", place(own))]).collect()
+}
+
+fn place(symbol: &FrameSymbol) -> String {
+    let Some((file, line)) = symbol.file().zip(symbol.line()) else { return String::new() };
+    // These are the places of a project's source inside a build.
+    let file =
+        ["/in/src/", "/build/"].iter().find_map(|top| file.strip_prefix(top)).unwrap_or(file);
+    format!(" ({}:{line})", plain(file))
+}
+
+/// The module has chosen these texts.
+fn plain(text: &str) -> String {
+    text.escape_debug().take(200).collect()
 }

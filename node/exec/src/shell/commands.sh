@@ -25,6 +25,14 @@ help() {
   echo 'exit               save the patch, and discard everything else'
 }
 
+_no_editor() { echo "a build has no editor; use \`edit FILE\` to open your own" >&2 && return 127; }
+vi() { _no_editor; }
+vim() { _no_editor; }
+nvim() { _no_editor; }
+nano() { _no_editor; }
+emacs() { _no_editor; }
+code() { _no_editor; }
+
 cd() {
   command cd "$@" || return
   PS1="[$_name $PWD]\$ "
