@@ -1,5 +1,6 @@
 //! Reads from mirrors. A mirror that fails is reported, and the next one is asked.
 
+mod actions;
 mod archives;
 pub mod envelopes;
 mod excerpts;

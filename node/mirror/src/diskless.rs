@@ -11,6 +11,7 @@ use protocol::{
     evidence::Evidence,
     feed::SignedHead,
     key::{AttesterKey, Signer},
+    release::Release,
     statement::{Body, SignError, Signed, Statement},
 };
 use store::Store;
@@ -91,6 +92,34 @@ pub fn sign_with(
     Ok((count, finish(to, &file)?))
 }
 
+/// Signs and announces a release, unless the feed has it. Returns the number of new statements, or
+/// `None` if another release has taken that version.
+#[doc(hidden)]
+pub fn sign_release(
+    to: &Destination,
+    store: &Store,
+    signer: &dyn Signer,
+    release: Release,
+) -> Result<Option<usize>, PushError> {
+    let file = read_home(to, &FeedFile::from_store(store, signer.attester())?)?;
+    for signed in &file.statements {
+        if let Body::Release(earlier) = &signed.statement().body
+            && earlier.name == release.name
+            && earlier.version == release.version
+        {
+            return Ok((**earlier == release).then_some(0));
+        }
+    }
+
+    let (count, ends) = sign_with(to, store, signer, &[Body::Release(release.into())])?;
+    crate::push::heads(to, &ends)?;
+    Ok(Some(count))
+}
+
+fn read_home(to: &Destination, known: &FeedFile) -> Result<FeedFile, PushError> {
+    parse_copy(known, &to.read(&feed_path(&known.key))?.ok_or(PushError::NotHome(known.key))?)
+}
+
 /// Signs the bodies, a checkpoint if one is due, and the new head.
 fn append(file: &mut FeedFile, bodies: Vec<Body>, signer: &dyn Signer) -> Result<(), SignError> {
     let time = attest::now();
@@ -114,6 +143,6 @@ pub fn unstored_entries(
     key: AttesterKey,
 ) -> Result<Vec<Signed>, PushError> {
     let known = FeedFile::from_store(store, key)?;
-    let file = parse_copy(&known, &to.read(&feed_path(&key))?.ok_or(PushError::NotHome(key))?)?;
+    let file = read_home(to, &known)?;
     Ok(file.statements.into_iter().skip(known.statements.len()).collect())
 }

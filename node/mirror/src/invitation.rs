@@ -107,7 +107,7 @@ impl FromStr for Invitation {
         if text.len() > 2 * LINK_BYTES_MAX {
             return Err(LinkError::Address.into());
         }
-        let text = protocol::text::pasted(text);
+        let text = crate::link::pasted_link(text);
         let (sources, fragment) = text.split_once('#').unwrap_or((&text, ""));
         let fragment = &fragment.to_ascii_lowercase()[..];
         let nodes = sources

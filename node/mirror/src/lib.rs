@@ -8,6 +8,8 @@
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]
+pub mod actions;
+#[doc(hidden)]
 pub mod client;
 mod destination;
 pub mod diskless;
@@ -36,7 +38,7 @@ use std::{
 };
 
 use protocol::{
-    id::{NarHash, bare},
+    id::{ActionId, NarHash, bare},
     key::AttesterKey,
 };
 
@@ -80,6 +82,10 @@ fn index_path(key: &AttesterKey) -> String {
 
 fn archive_path(nar: &NarHash) -> String {
     format!("archives/{}", bare(nar))
+}
+
+fn action_path(action: &ActionId) -> String {
+    format!("actions/{}", bare(action))
 }
 
 fn envelope_path(vote: &protocol::statement::Signed) -> String {

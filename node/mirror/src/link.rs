@@ -30,6 +30,29 @@ pub enum LinkError {
     Release,
 }
 
+/// Returns the link in a text from a chat or a mail, such as `*LINK*`, `[our group](LINK)` or
+/// `assize join 'LINK'`.
+pub(crate) fn pasted_link(text: &str) -> String {
+    // The label of a link in Markdown may be a shortened form of its address.
+    let text = text.rsplit_once("](").map_or(text, |(_, address)| address);
+    let lower_case = text.to_ascii_lowercase();
+    let schemes = ["assize://", "http://", "https://"];
+    let start = schemes.iter().filter_map(|scheme| lower_case.find(scheme)).min();
+
+    // Markdown escapes punctuation with backslashes, of which no link has any.
+    let link = text[start.unwrap_or(0)..].replace('\\', "");
+    let fragment = link.find('#').unwrap_or(link.len());
+    let closing = |character| "'\"`*|)]«»‹›‘’“”」".contains(character);
+    let end = link[fragment..].find(closing).map_or(link.len(), |length| fragment + length);
+
+    let link = protocol::text::pasted(&link[..end]);
+    let is_emphasized = text[..start.unwrap_or(0)].ends_with(['_', '~']);
+    link.trim_end_matches(|character| {
+        "!?".contains(character) || is_emphasized && "_~".contains(character)
+    })
+    .into()
+}
+
 impl Address {
     /// Returns `true` if an argument is meant as an address, and not as a name or a file.
     pub fn is_meant(text: &str) -> bool {
@@ -41,7 +64,7 @@ impl Address {
         if text.len() > LINK_BYTES_MAX {
             return Err(LinkError::Address);
         }
-        let text = protocol::text::pasted(text);
+        let text = pasted_link(text);
         let (address, fragment) = text.split_once('#').unwrap_or((&text, ""));
         Ok((address.parse()?, protocol::capitals::lowered(fragment)))
     }
@@ -101,5 +124,42 @@ pub(crate) fn parse_version(text: &str) -> Option<Acknowledgement> {
 impl fmt::Display for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}#{}-{}", self.address, self.version.number, bare(&self.version.id))
+    }
+}
+
+#[cfg(test)]
+mod pasting_tests {
+    use super::*;
+
+    #[test]
+    fn marks_of_a_chat_are_no_part_of_a_link() {
+        let forms = [
+            "L",
+            "*L*",
+            "**L**",
+            "_L_",
+            "~~L~~",
+            "«L»",
+            "„L“",
+            "'L'",
+            "`L`",
+            "<L>",
+            "(L).",
+            "L!",
+            "[the club](L)",
+            "[L](L)",
+            "[https://club…](<L>)",
+            "<L|the club>",
+            "assize join L",
+            "$ assize join 'L' --yes",
+            "```sh\nassize join L\n```",
+            "Try \"L\", and tell me",
+        ];
+        for link in ["https://[::1]/a_b/#2-abc.def", "assize://peer:abc,peer:def#1-abc"] {
+            for form in forms {
+                assert_eq!(pasted_link(&form.replace('L', link)), link, "{form}");
+            }
+            assert_eq!(pasted_link(&link.replace('#', "\n> \\#")), link);
+        }
     }
 }

@@ -12,12 +12,14 @@ use attest::{
     group::GroupFile,
     key::Keys,
     outline::Outline,
+    sharing,
 };
 use local::cache::Cache;
 use protocol::{
     evidence::{Evidence, MAGIC},
-    id::NarHash,
+    id::{ActionId, NarHash},
     key::AttesterKey,
+    message::Response,
 };
 use store::Store;
 
@@ -44,6 +46,7 @@ pub enum MirrorFile {
     Segment(AttesterKey, u64),
     Tail(AttesterKey),
     Index(AttesterKey),
+    Action(ActionId),
     Archive(NarHash),
     CompressedArchive(NarHash),
 }
@@ -65,6 +68,7 @@ impl MirrorFile {
             ("feeds", Some(number)) => Self::Segment(key()?, number.parse().ok()?),
             ("tails", None) => Self::Tail(key()?),
             ("indexes", None) => Self::Index(key()?),
+            ("actions", None) => Self::Action(format!("act:{name}").parse().ok()?),
             ("archives", None) => Self::Archive(nar()?),
             ("archives", Some("zst")) => Self::CompressedArchive(nar()?),
             _ => return None,
@@ -110,6 +114,8 @@ impl Served {
                 let Some(file) = self.archive(nar) else { return Ok(None) };
                 return Ok(Some(Box::new(zstd::stream::read::Encoder::new(file, ZSTD_LEVEL)?)));
             }
+            MirrorFile::Action(id) => sharing::shared_action(store, id)?
+                .map(|known| Response::Action(known.into()).to_bytes()),
             MirrorFile::Heads => {
                 let mut items = Vec::new();
                 for key in store.attesters()? {

@@ -49,6 +49,16 @@ pub(crate) fn result(kind: &str, list: &[u8]) -> String {
         let is_valid = is_valid_index(&member(), read("index"), &read("tail"));
         return if is_valid { "ok" } else { "the index does not match the feed" }.into();
     }
+    if kind == "pushed" {
+        let mirrors = Mirrors::new(&Config::default(), None, &[], Arc::new(drop)).with(
+            &Logins::default(),
+            Some(&root.join("a")),
+            false,
+        );
+        let wanted = protocol::id::ActionId::from_bytes(read("wanted").try_into().unwrap());
+        return if mirrors.action(&wanted).is_some() { "ok" } else { "no mirror has the action" }
+            .into();
+    }
     let store = Arc::new(Store::open(&root.join("store"), |_| false).unwrap());
     if let Ok(known) = fs::read(root.join("known")) {
         ingest(&store, &known);

@@ -101,7 +101,7 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
             let feed = Vec::from_iter(protocol::evidence::read(&bytes).unwrap().map(statement));
             return Some(format!("ok\n{}", blake3::hash(&node::mirror::index::write(&feed))));
         }
-        "mirror" | "home" | "excerpt" | "members" | "branches" => {
+        "mirror" | "home" | "excerpt" | "pushed" | "members" | "branches" => {
             return Some(mirror_vectors::result(kind, &bytes));
         }
         "name" => return Some(name_vectors::result(&bytes)),

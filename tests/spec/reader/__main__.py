@@ -92,6 +92,7 @@ READERS = {
     "branches": branches.result,
     "home": mirrors.home,
     "excerpt": mirrors.excerpt,
+    "pushed": mirrors.pushed,
     "name": results.result,
     "roster": roster,
     "policy": lambda data: policy_case(json.loads(data)),

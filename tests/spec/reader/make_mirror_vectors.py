@@ -10,7 +10,7 @@ from typing import Any
 import curve
 import groups
 import members
-from encoding import base32, encode, id_text, key_text
+from encoding import base32, decode, encode, id_text, key_text
 from hashes import blake3, derive
 from mirrors import FEED, MEMBER, SECRET
 from statements import EVIDENCE_LINE, ZEROS, Statement
@@ -156,6 +156,18 @@ def homes() -> None:
     write("home/revoked.home", short | {"a/heads": file(revocation)})
 
 
+def pushed_actions() -> None:
+    fetch, other = ((VECTORS / f"action/{name}.act").read_bytes() for name in ("ok_fetch", "ok_fetch_module"))
+    wanted = derive("action", fetch)
+    for name, response in {
+        "ok_action": ["action", decode(fetch, len(fetch)), "a", []],
+        "action_with_other_id": ["action", decode(other, len(other)), "a", []],
+        "action_with_extra_size": ["action", decode(fetch, len(fetch)), "a", [1]],
+        "action_absent": ["absent"],
+    }.items():
+        write(f"mirror/{name}.pushed", {"wanted": wanted, f"a/actions/{base32(wanted)}": encode(response)})
+
+
 def excerpts() -> None:
     bodies: list[Item] = [CLAIM, ["retract", 0, 0]]
     entries = feed(*bodies)
@@ -265,5 +277,5 @@ def branches() -> None:
 
 
 if __name__ == "__main__":
-    for make in (acknowledgements, clients, homes, excerpts, approvals, branches):
+    for make in (acknowledgements, clients, homes, pushed_actions, excerpts, approvals, branches):
         make()

@@ -1,4 +1,4 @@
-"""Acknowledgements, clients, homes and excerpts (SPEC §24.3, §25.2, §25.3, §25.5)."""
+"""Acknowledgements, clients, homes, excerpts and pushed actions (SPEC §24.3, §25.2, §25.3, §25.5, §25.8)."""
 
 import re
 from collections.abc import Iterator
@@ -6,11 +6,11 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 import curve
-from encoding import Rejected, base32, key_text, need, parse_id, read
+from encoding import Rejected, base32, decode, encode, key_text, need, parse_id, read
 from groups import BLOCK_ENTRIES_MAX, Version, adopted_id, version
-from hashes import blake3
+from hashes import blake3, derive
 from misreadings import misread
-from statements import EVIDENCE_LINE, ZEROS, Statement, evidence_item
+from statements import EVIDENCE_LINE, ZEROS, Statement, evidence_item, response
 
 SECRET = bytes([2]) * 32
 MEMBER = curve.public(SECRET)
@@ -153,6 +153,14 @@ def home(data: bytes) -> list[str]:
     group = version(files["chosen"])
     is_due = is_ahead or (group.number, group.id) not in acknowledgements(feed, group)
     return ["ok", f"entries {len(feed) + is_due}"]
+
+
+def pushed(data: bytes) -> None:
+    files = unpack(data)
+    file = files[f"a/actions/{base32(files['wanted'])}"]
+    response(file)
+    kind, *fields = decode(file, len(file))
+    need(kind == "action" and derive("action", encode(fields[0])) == files["wanted"], "another action")
 
 
 def excerpt(data: bytes) -> None:
