@@ -36,6 +36,15 @@ impl ProjectArgs {
     }
 }
 
+/// The option of the commands that can take a project from Git. The call applies it.
+#[derive(clap::Args, Debug, Clone, Default)]
+pub(crate) struct CommitArgs {
+    /// Take the project as it is in this commit, or in HEAD, without changed and untracked files
+    #[arg(long, value_name = "REVISION", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "HEAD", conflicts_with = "builtin")]
+    commit: Option<String>,
+}
+
 /// The option of all commands that can make sources public.
 #[derive(clap::Args, Debug, Clone, Copy, Default)]
 pub(crate) struct Ignored {
@@ -136,6 +145,8 @@ pub(crate) fn hints(command: &Command, matches: &ArgMatches) -> Hints {
         let values = values.map(|value| format!(" {}", quote(&value.to_string_lossy())));
         if value_name(arg).starts_with("ATTR") {
             hints.packages.extend(values);
+        } else if arg.get_id() == "commit" {
+            hints.commit.extend(values.map(|value| format!(" --commit={}", value.trim_start())));
         } else if let Some(long) = arg.get_long()
             && project.get_arguments().any(|option| option.get_long() == Some(long))
         {

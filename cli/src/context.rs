@@ -1,6 +1,11 @@
 //! The context of a command, created from the user's directories and the embedded packages.
 
-use std::{ops::Deref, path::PathBuf, sync::Arc};
+use std::{
+    io::Write,
+    ops::Deref,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use node::{
     Machine,
@@ -10,6 +15,7 @@ use node::{
 };
 use report::{
     exit::{CliError, Code},
+    file,
     hints::Hints,
     network::NOT_SENT,
 };
@@ -66,6 +72,17 @@ impl Context {
         if NodeClient::connect(self.machine.home()).is_err() {
             self.tell(NOT_SENT);
         }
+    }
+
+    /// Like [`file::write`], and keeps the file out of a project's sources.
+    pub(crate) fn write_file<T>(
+        &self,
+        path: &Path,
+        content: impl FnOnce(&mut dyn Write) -> Result<T, CliError>,
+    ) -> Result<T, CliError> {
+        let result = file::write(path, content)?;
+        self.machine.written().note(path);
+        Ok(result)
     }
 }
 

@@ -1,6 +1,8 @@
 //! Starts an installed program on behalf of its launcher. All user-supplied arguments are passed to
 //! the program.
 
+mod question;
+
 use std::{
     env,
     ffi::OsString,
@@ -13,7 +15,10 @@ use platform::paths::Real as _;
 
 use node::{
     profile::{LAUNCH, LaunchError, Profile},
-    run::{Event, RunError, profile::commands::Commands},
+    run::{
+        Event, RunError,
+        profile::{commands::Commands, projects},
+    },
 };
 use protocol::name::Name;
 use report::{
@@ -22,6 +27,7 @@ use report::{
     program, refusals,
 };
 
+use self::question::Question;
 use crate::context::Context;
 
 /// The exit codes of a child that has trapped, and of one that could not start.
@@ -71,6 +77,10 @@ fn run(
         return Err(report::packages::refusal(name.as_str()));
     }
     program.access.extend(profile.allowed(name, &program)?);
+    program.access.extend(profile.declared(name)?);
+    let question =
+        Question { name: name.clone(), profile: profile.clone(), program: program.clone() };
+
     let cannot_start = |error: LaunchError| {
         let described =
             |code| CliError::new(code, format!("cannot start `{name}`")).caused_by(Some(&error));
@@ -81,11 +91,18 @@ fn run(
         }
     };
     let mut launch = profile
-        .launch(context.machine.cache(), &program, args, &own_files(&context))
+        .launch_asking(
+            context.machine.cache(),
+            &program,
+            args,
+            &own_files(&context),
+            question.into_asker(),
+        )
         .map_err(cannot_start)?;
     let (teller, owner) = (context.clone(), name.clone());
-    launch.view.listen(move |notice| {
-        refusals::hints(&owner, notice).iter().for_each(|hint| teller.tell(&output::hint(hint)));
+    let is_pinned = projects::owner(generation).is_some();
+    launch.view.listen(move |notice, effect| {
+        teller.tell(&refusals::describe(&owner, is_pinned, notice, effect))
     });
     let compiling = |percent| {
         if percent == 0 && io::stderr().is_terminal() {

@@ -11,6 +11,7 @@
 //! action can use up the resources that [`Limits`] allows, but only once.
 
 mod inputs;
+pub(crate) mod mirrored;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,6 +25,7 @@ use attest::{
     sharing,
 };
 use exec::{BuildError, Builder, Failure, Limits};
+use mirror::Mirrors;
 use net::control::{ControlError, NodeClient};
 use protocol::{
     action::{Action, FetchAction},
@@ -38,11 +40,13 @@ use protocol::{
 use store::{LookupError, Realisation, Store};
 use trust::{audit::ActionResult, limits::PROVENANCE_TIME_MAX};
 
+use self::mirrored::{CurrentMirrors, Disclosure};
 use crate::{
     provenance::ProvenanceError,
     realise::{self, Executed, RealiseError},
     running::ActionLock,
     substitute::{self, SubstituteError},
+    supplier::{MirrorArchives, Suppliers, on_thread},
 };
 
 /// The result of a rebuild.
@@ -81,7 +85,9 @@ impl Rebuilt {
 /// An error that can occur during a rebuild.
 #[derive(Debug, thiserror::Error)]
 pub enum RebuildError {
-    #[error("{action} is unknown to all connected peers")]
+    #[error(
+        "no node or mirror has the recipe of {action}; its builder must start a node, or push with `--sources`"
+    )]
     Unknown { action: ActionId },
     #[error("cannot download the input {nar}: its size is unknown")]
     UnknownSize { nar: NarHash },
@@ -203,6 +209,7 @@ pub struct Rebuilder {
     node: Option<NodeClient>,
     key: Attester,
     limits: Limits,
+    mirrors: CurrentMirrors,
 }
 
 /// The result of one execution.
@@ -251,7 +258,24 @@ impl Rebuilder {
     /// Creates a rebuilder. It asks peers through `node`, runs each build with `limits`, and signs
     /// with `key`.
     pub fn new(builder: Builder, node: Option<NodeClient>, key: Attester, limits: Limits) -> Self {
-        Self { builder: builder.with_hashed_inputs(true), node, key, limits }
+        Self {
+            builder: builder.with_hashed_inputs(true),
+            node,
+            key,
+            limits,
+            mirrors: Arc::new(|| Ok(None)),
+        }
+    }
+
+    pub(crate) fn with_mirrors(self, mirrors: CurrentMirrors) -> Self {
+        Self { mirrors, ..self }
+    }
+
+    async fn mirrors(&self) -> Result<Option<Arc<Mirrors>>, RebuildError> {
+        let current = self.mirrors.clone();
+        let found = on_thread(move || current()).await;
+        Ok(found
+            .map_err(|source| BuildError::Io { operation: "find the group's mirrors", source })?)
     }
 
     pub fn store(&self) -> &Arc<Store> {
@@ -277,25 +301,39 @@ impl Rebuilder {
         Allowance { bytes: self.limits.disk, needed: BTreeSet::new() }
     }
 
-    /// Finds an action in the store, or asks the connected peers for it.
+    /// Finds an action in the store, or asks the group's mirrors and the connected peers for it.
     pub async fn find(&self, id: ActionId) -> Result<Subject, RebuildError> {
-        let known = self.store().action(&id)?;
+        let store = self.store();
+        let stored = store.action(&id)?;
         let is_own = self.own_build(&id)?.is_some();
-        let whole = |action: &Action| action.inputs().all(|nar| self.store().contains(nar));
-        // If inputs are missing, ask peers even about a known action, in order to learn the input
-        // sizes.
-        if let Some(action) = known.filter(|action| whole(action) || self.node.is_none()) {
-            let name = self.store().realisation(&id)?.map(|built| built.name);
-            let sizes = vec![0; action.inputs().count()];
-            let known = KnownAction { action, name, sizes };
+        let is_whole = stored.iter().any(|action| action.inputs().all(|nar| store.contains(nar)));
+
+        // Others are asked even about a known action, because they know the sizes of missing inputs.
+        if !is_whole && let Some(known) = self.ask_for(id).await? {
             return Ok(Subject { id, known, is_own });
         }
-        let response = match &self.node {
-            Some(node) => node.lookup(id).await?,
+
+        let usable = stored.filter(|_| is_whole || self.node.is_none());
+        let action = usable.ok_or(RebuildError::Unknown { action: id })?;
+        let name = store.realisation(&id)?.map(|built| built.name);
+        let sizes = vec![0; action.inputs().count()];
+        Ok(Subject { id, known: KnownAction { action, name, sizes }, is_own })
+    }
+
+    async fn ask_for(&self, id: ActionId) -> Result<Option<KnownAction>, RebuildError> {
+        let from_peer = match &self.node {
+            Some(node) => node.lookup(id).await?.map(|known| *known),
             None => None,
         };
-        let known = response.ok_or(RebuildError::Unknown { action: id })?;
-        Ok(Subject { id, known: *known, is_own })
+        if from_peer.as_ref().is_some_and(|known| !known.sizes.contains(&0)) {
+            return Ok(from_peer);
+        }
+        Ok(self.ask_mirrors_for(id).await?.or(from_peer))
+    }
+
+    async fn ask_mirrors_for(&self, id: ActionId) -> Result<Option<KnownAction>, RebuildError> {
+        let Some(mirrors) = self.mirrors().await? else { return Ok(None) };
+        Ok(on_thread(move || mirrors.action(&id)).await)
     }
 
     /// Returns the result of an action if this machine has executed it for one of its own projects.
@@ -303,13 +341,20 @@ impl Rebuilder {
         Ok(self.store().realisation(id)?.filter(|built| built.derivation.is_some()))
     }
 
-    /// Fails if an action from a peer has a private input.
-    fn check_inputs(&self, subject: &Subject) -> Result<(), RebuildError> {
-        match sharing::private_input(self.store(), &subject.known.action) {
-            Some(nar) if !subject.is_own => {
-                Err(RebuildError::PrivateInput { action: subject.id, nar })
-            }
-            _ => Ok(()),
+    /// Fails if an action from a peer has a private input that does not follow from the mirrors.
+    async fn check_inputs(&self, subject: &Subject) -> Result<(), RebuildError> {
+        let action = &subject.known.action;
+        if subject.is_own || sharing::private_input(self.store(), action).is_none() {
+            return Ok(());
+        }
+
+        if let Some(mirrors) = self.mirrors().await? {
+            let (store, action) = (self.store().clone(), action.clone());
+            on_thread(move || Disclosure::new(&store, &mirrors).share_inputs(&action)).await?;
+        }
+        match sharing::private_input(self.store(), action) {
+            Some(nar) => Err(RebuildError::PrivateInput { action: subject.id, nar }),
+            None => Ok(()),
         }
     }
 
@@ -433,7 +478,7 @@ impl Rebuilder {
             Action::Build(build) => build,
         };
         self.download_inputs(known, allowance).await?;
-        self.check_inputs(subject)?;
+        self.check_inputs(subject).await?;
         if !is_own {
             self.share(&known.action)?;
         }
@@ -525,10 +570,16 @@ impl Rebuilder {
         let (bytes, limit) = (substitute::total(missing), allowance.bytes);
         allowance.bytes =
             limit.checked_sub(bytes).ok_or(RebuildError::TooLarge { bytes, limit })?;
-        Ok(substitute::download(self.node.as_ref(), missing, |_, _| ()).await?)
+        let mut suppliers = Suppliers::from(self.node.as_ref());
+        if let Some(mirrors) = self.mirrors().await? {
+            suppliers
+                .0
+                .insert(0, Arc::new(MirrorArchives { mirrors, store: self.store().clone() }));
+        }
+        Ok(suppliers.download(missing, |_, _| ()).await?)
     }
 
-    /// Executes a fetch by downloading its file from peers. The origin cannot be used, because an
+    /// Executes a fetch by downloading a copy of its file. The origin cannot be used, because an
     /// action does not record the file's locations. Attestations list the candidate archives. The
     /// hash in the action shows which candidate contains the right file.
     ///

@@ -47,6 +47,15 @@ pub enum Remark {
         package: String,
         host: &'static str,
     },
+    /// A script runs wasm-bindgen or wasm-pack in a way that Assize does not follow.
+    UnreadScript {
+        package: String,
+        file: String,
+    },
+    /// The build function needs a field that only the user can fill in.
+    Unfinished {
+        cause: String,
+    },
     /// The project's own tool would do more than Assize does.
     MissingBundler {
         package: String,

@@ -123,7 +123,25 @@ impl Supplier for Mirrored {
     }
 
     fn archive<'s>(&'s self, archive: Output, progress: Progress<'s>) -> BoxFuture<'s, Downloaded> {
-        let Self { mirrors, store, .. } = self.clone();
+        let archives = MirrorArchives { mirrors: self.mirrors.clone(), store: self.store.clone() };
+        Box::pin(async move { archives.archive(archive, progress).await })
+    }
+}
+
+/// Mirrors that are asked for no feeds.
+#[derive(Clone)]
+pub(crate) struct MirrorArchives {
+    pub(crate) mirrors: Arc<Mirrors>,
+    pub(crate) store: Arc<Store>,
+}
+
+impl Supplier for MirrorArchives {
+    fn statements(&self) -> BoxFuture<'_, Result<bool, UpdateError>> {
+        Box::pin(async { Ok(true) })
+    }
+
+    fn archive<'s>(&'s self, archive: Output, progress: Progress<'s>) -> BoxFuture<'s, Downloaded> {
+        let Self { mirrors, store } = self.clone();
         let (sender, mut bytes) = tokio::sync::watch::channel(0);
         let work =
             on_thread(move || mirrors.archive(&store, archive, &|done| _ = sender.send(done)));

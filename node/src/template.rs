@@ -181,9 +181,8 @@ pub(crate) fn for_sources(directory: &Path, name: &Name) -> Option<Template> {
         return template(Kind::Npm, "package.json", NPM_BUILD.into());
     }
     if let Some(file) = system.or(first_file(directory, &MAKE_FILES)) {
-        let text = versioned(MAKE_BUILD, directory)
-            .replace("FIELDS", &fields(directory))
-            .replace("NAME", name.as_str());
+        let text =
+            named(&versioned(MAKE_BUILD, directory).replace("FIELDS", &fields(directory)), name);
         return template(Kind::BuildSystem, file, text);
     }
     for_c_files(directory, name)
@@ -212,10 +211,30 @@ fn for_c_files(directory: &Path, name: &Name) -> Option<Template> {
     Some(Template {
         kind: if has_main { Kind::C } else { Kind::CWithoutMain },
         file: format!("{place}/*.c"),
-        text: versioned(BUILD, directory)
-            .replace("SOURCES", sources)
-            .replace("NAME", name.as_str()),
+        text: named(&versioned(BUILD, directory).replace("SOURCES", sources), name),
     })
+}
+
+/// Returns a name as the field of an object, with quotes only where `jsonnetfmt` leaves them.
+pub(crate) fn field(name: &str) -> String {
+    const KEYWORDS: &str = "assert else error false for function if import importbin importstr in local null self super tailstrict then true";
+    let is_plain =
+        name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_')
+            && name.starts_with(|first: char| !first.is_ascii_digit())
+            && KEYWORDS.split(' ').all(|keyword| keyword != name);
+    if is_plain {
+        name.into()
+    } else {
+        format!("'{}'", name.replace('\\', "\\\\").replace('\'', "\\'"))
+    }
+}
+
+fn named(template: &str, name: &Name) -> String {
+    let mut text = template.to_owned();
+    if field(name.as_str()) == name.as_str() {
+        text = text.replace("'NAME':", "NAME:").replace("$['NAME']", "$.NAME");
+    }
+    text.replace("NAME", name.as_str())
 }
 
 /// Creates a project that imports `packages`. Never overwrites an existing file.

@@ -1,5 +1,6 @@
 //! The tools that a project pins. They apply to all directories below that of their files.
 
+pub mod declared;
 pub(crate) mod files;
 mod formats;
 mod merging;
@@ -30,6 +31,7 @@ pub struct Tools {
     pub directory: PathBuf,
     /// The packages, by attribute.
     pub tools: BTreeMap<String, Tool>,
+    pub access: declared::Declared,
 }
 
 /// A pinned package. Its JSON has only what determines its commands.
@@ -124,7 +126,7 @@ impl Tools {
         self.directory.join(FILE)
     }
 
-    /// Returns the name of the generation that has exactly these tools.
+    /// Returns the name of the generation that has exactly these tools, with this access.
     pub fn generation(&self) -> String {
         let sets = Vec::from_iter(self.tools.values().map(|tool| tool.source.set.nar));
         // With one set, the name is that of format 1, so tools stay active after an upgrade.
@@ -132,6 +134,8 @@ impl Tools {
             1 => serde_json::json!([sets[0], self.tools]),
             _ => serde_json::json!([sets, self.tools]),
         };
+        let pins =
+            if self.access.is_empty() { pins } else { serde_json::json!([pins, self.access]) };
         generation_name(&self.directory, &pins.to_string())
     }
 }

@@ -1,7 +1,9 @@
 // Programs whose purpose is to start others.
 function(assize, packages)
   local sh = packages.sh;
+  local answers = import 'answers.libsonnet';
   local installed = {
+    objects+:: [self.cc.object({ name: 'answers', src: assize.source('answers'), file: 'answers.c' })],
     cc+:: { layerObjects:: packages.cc { largeBuffers:: false }.layerObjects },
     // Most scripts name these two, which need no approval.
     access:: { env: ['HOME', 'PWD'] },
@@ -18,6 +20,7 @@ function(assize, packages)
   };
   {
     busybox: sh.busybox + installed + {
+      edits+:: answers.busybox,
       description:: 'Gives installed programs a shell and the usual utilities',
       homepage:: 'https://busybox.net/',
       updates:: 'debian:busybox',
@@ -25,6 +28,7 @@ function(assize, packages)
     },
 
     make: sh.make + installed + {
+      edits+:: answers.make,
       description:: 'Runs the rules of a Makefile (GNU make)',
       homepage:: 'https://www.gnu.org/software/make/',
       updates:: 'debian:make-dfsg',

@@ -99,6 +99,13 @@ function(lock, hashes={})
     // Returns the arguments of `assize.fetch` for a package.
     tarball(path, ignoreScripts=[])::
       local obstacle = self.obstacle(path, ignoreScripts);
+      local version = get(all[path], 'version', '');
+      // The lock file names a registry by one of these layouts. Any other address is that of a fork, whose name and version
+      // mean other bytes to the user's registry.
+      local isInRegistry =
+        std.member(resolved(path), '/-/') && std.member(resolved(path), '-%s.tgz' % version) ||
+        std.member(resolved(path), '/%s/%s/' % [nameOf(path), version]);
       if obstacle != null then error obstacle
+      else if isUrl(path) && !isInRegistry then { url: resolved(path), hash: strongHashes(path)[0] }
       else { npm: '%s@%s' % [nameOf(path), all[path].version], hash: strongHashes(path)[0], [if isUrl(path) then 'url']: resolved(path) },
   }

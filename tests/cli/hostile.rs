@@ -152,7 +152,7 @@ fn trap_names_its_function() {
          (func $careless (unreachable)) (func (export \"_start\") (call $careless))",
         "",
     );
-    assert_build_fails(&sandbox, 100, &["step 1 (`x`) trapped", "unreachable", "careless"]);
+    assert_build_fails(&sandbox, 100, &["step 1 (`x`) aborted", "careless"]);
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn threshold_of_admins_changes_the_members() {
     .has("+ member    erin");
     club.ok("alice group draft >other; for who in alice bob; do $who group sign other -y; done; carol group sign 3 -y; carol join 3; push carol");
     club.exits(12, "carol group sign other -y").has("does not follow version 3");
-    club.exits(10, "dave fetch b").has("2 of 3: bob, carol, erin");
+    club.exits(10, "dave fetch b").has("bob has built it; carol or erin must agree");
     club.ok("dave trust list").lacks("alice");
     club.exits(11, "put alice/group/3 other; join erin").has("two different documents");
     club.exits(1, "dave join other -y").has("group leave");

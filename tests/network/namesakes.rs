@@ -56,7 +56,7 @@ fn other_source_of_a_friend_is_named_with_its_lines() {
 }
 
 #[test]
-fn repeated_build_names_the_changed_source_or_recipe() {
+fn only_why_names_the_changed_source_or_recipe() {
     let machine = Machine::new(ASSIZE);
     let sandbox = &machine.sandbox;
     write_project(sandbox, "three", "fast");
@@ -65,11 +65,11 @@ fn repeated_build_names_the_changed_source_or_recipe() {
     write_project(sandbox, "drei", "fast");
     let expected = ["`tool` has other inputs than its build of", "main.c", "-three", "+drei"];
     assert_has(&sandbox.run(["why", "tool"]).out, &expected);
-    assert_has(&sandbox.run(["build", "tool"]).err, &expected);
     assert!(!sandbox.run(["build", "tool"]).err.contains("other inputs"));
 
     write_project(sandbox, "drei", "slow");
-    assert_has(&sandbox.run(["build", "tool"]).err, &["-env MODE=fast", "+env MODE=slow"]);
+    assert_has(&sandbox.run(["why", "tool"]).out, &["-env MODE=fast", "+env MODE=slow"]);
+    sandbox.ok(["build", "tool"]);
     let causes = &sandbox.json(&["audit", "diff", "tool"])["causes"];
     assert_eq!((causes.as_array().unwrap().len(), &causes[0]["kind"]), (1, &"recipe".into()));
 }

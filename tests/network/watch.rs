@@ -53,7 +53,7 @@ fn rebuild_request_gets_missing_votes() {
     let output = dave.sandbox.run(["fetch", "small", "--wait", "120"]);
     assert_eq!(output.code, 0, "{}", output.err);
     assert!(output.out.starts_with(&small), "{}", output.out);
-    assert!(output.err.contains("asking rebuilders to build"), "{}", output.err);
+    assert!(output.err.contains("asking the rebuilders"), "{}", output.err);
     let names: Vec<_> = (0..2).map(|_| bob.wait_for_event("rebuilt")["name"].clone()).collect();
     assert_eq!(names, ["large", "small"]);
     // Rebuild requests from unknown keys are ignored.
@@ -83,11 +83,7 @@ fn rebuild_command_adds_vote() {
     assert_eq!((&again["name"], &again["signed"]), (&"small".into(), &true.into()));
     assert_eq!(again["others"], serde_json::json!({ "alice": "proven" }));
     let unknown = ActionId::from_bytes([7; 32]).to_string();
-    bob.sandbox.fails(
-        &["attest", "rebuild", &unknown],
-        4,
-        &["is unknown to all connected peers", "peer add"],
-    );
+    bob.sandbox.fails(&["attest", "rebuild", &unknown], 4, &["no node or mirror has", "peer add"]);
     bob.sandbox.fails(&["attest", "rebuild", "act:x"], 2, &["act:x"]);
 }
 

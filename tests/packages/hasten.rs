@@ -66,7 +66,7 @@ fn only_assumptions_change_a_result() {
         "module",
         program("(block (br_if 0 (i32.eqz (call $five))) unreachable) (i32.const 0)"),
     );
-    assert!(sandbox.run(["run", "fast"]).err.contains("unreachable"));
+    assert!(sandbox.run(["run", "fast"]).err.contains("aborted"));
 }
 
 #[test]

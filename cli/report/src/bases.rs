@@ -23,7 +23,14 @@ pub fn lines(basis: &Basis) -> Vec<String> {
         ));
     }
     lines.extend(prebuilt::lines(&basis.prebuilt));
-    lines.extend(basis.uncompiled.iter().map(uncompiled));
+    let modules = Vec::from_iter(
+        basis
+            .inputs
+            .iter()
+            .filter(|input| input.kind == InputKind::Module)
+            .map(|input| &input.name),
+    );
+    lines.extend(basis.uncompiled.iter().map(|file| uncompiled(file, &modules)));
     lines
 }
 
@@ -38,8 +45,16 @@ fn input(input: &OpaqueInput) -> String {
     format!("input   {kind:8}  {}", escape_line(&input.name))
 }
 
-fn uncompiled(Uncompiled { path, download }: &Uncompiled) -> String {
+/// `modules` are those that the source itself contains.
+fn uncompiled(Uncompiled { path, download }: &Uncompiled, modules: &[&String]) -> String {
     let subject = if path.is_empty() { "the output".into() } else { format!("`{path}`") };
+    if download.is_none() && !modules.is_empty() {
+        return escape_line(&format!(
+            "{subject} is made by, or copied from, a program in the source itself: {}",
+            output::list(modules)
+        ));
+    }
+
     let origin =
         download.as_ref().map(|location| format!("; it comes from the download {location}"));
     escape_line(&format!("no compiler has made {subject}{}", origin.unwrap_or_default()))

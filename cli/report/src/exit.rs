@@ -38,6 +38,7 @@ Exit codes:
    21  damaged store
    30  an advisory applies
    70  internal error in assize
+   74  an installed program was refused something
   100  build failed
   101  build timed out
   102  hash mismatch
@@ -133,6 +134,39 @@ impl CliError {
             }
             _ => this,
         }
+    }
+
+    /// Describes a build function's refusal of a project. Its user has written no Jsonnet, so positions
+    /// in the library mean nothing to them. Such a message has the form `function: fact; advice`.
+    pub fn refusal(error: node::eval::EvalError) -> Self {
+        let text = error.fault.to_string();
+        let is_own_file = error
+            .at
+            .as_ref()
+            .is_some_and(|at| !at.file.starts_with('@') && at.file != "assize.libsonnet");
+        let usual = Self::from(error);
+        if is_own_file {
+            return usual;
+        }
+
+        let text = text.split_once("js.bundle: ").map_or(&*text, |(_, rest)| rest);
+        let (fact, advice) = text.split_once("; ").unzip();
+        Self {
+            hint: advice.map(Into::into).or(usual.hint),
+            ..Self::new(usual.code, fact.unwrap_or(text))
+        }
+    }
+
+    /// Puts the error into one sentence after `opening`. With `keeps_details`, a program can still
+    /// read the causes and the log.
+    pub fn in_one_sentence(self, opening: &str, keeps_details: bool) -> Self {
+        let (fact, _) = self.summary();
+        let message =
+            format!("{opening}: {}", Vec::from_iter(fact.lines().map(str::trim)).join(" "));
+        if keeps_details {
+            return Self { message, ..self };
+        }
+        Self { hint: self.hint, ..Self::new(self.code, message) }
     }
 
     pub fn detail(mut self, line: impl Into<String>) -> Self {

@@ -21,6 +21,8 @@ const COMMANDS: [(&str, usize); 10] = [
 #[derive(Debug, Clone, Default)]
 pub struct Hints {
     pub project: String,
+    /// The option `--commit`, which only some commands have.
+    pub commit: String,
     pub packages: Vec<String>,
 }
 
@@ -41,8 +43,14 @@ impl Hints {
         let is_usable = |package: &&String| name != "assize build" || !package.starts_with(" act:");
         let packages =
             self.packages.iter().filter(is_usable).take(if has_package { 0 } else { max });
+        let has_option = ["assize build", "assize fetch", "assize why"].contains(&name);
+        let commit = if has_option { &self.commit } else { "" };
         // Put the packages first. Otherwise, an option such as `--wait` would consume a package
         // name as its value.
-        Some(format!("{name}{}{}{rest}", self.project, packages.cloned().collect::<String>()))
+        Some(format!(
+            "{name}{}{}{commit}{rest}",
+            self.project,
+            packages.cloned().collect::<String>()
+        ))
     }
 }

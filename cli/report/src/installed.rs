@@ -11,6 +11,17 @@ pub fn short(program: &Installed) -> String {
     program.version.as_ref().map_or_else(|| program.nar.to_string()[..16].into(), Name::to_string)
 }
 
+/// Like [`describe`], in a store whose group may replace the built-in set.
+pub fn origin(from: &Selection, group: Option<&trust::group::Document>) -> String {
+    let text = describe(from);
+    match (text.strip_prefix("built-in "), group) {
+        (Some(package), Some(group)) if from.file.is_none() => {
+            format!("{package} from the group {}", group.terms().name)
+        }
+        _ => text,
+    }
+}
+
 /// Describes a package and its project.
 pub fn describe(from: &Selection) -> String {
     escape_line(&match &from.file {

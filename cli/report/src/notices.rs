@@ -9,7 +9,7 @@ use node::machine::{
 };
 use protocol::{id::ActionId, name::Name};
 
-use crate::{namesakes, output, packages, setups};
+use crate::{output, packages, setups};
 
 /// A line for the user. It may contain texts of other people, so it must be escaped.
 pub struct Message {
@@ -55,6 +55,9 @@ fn step(name: &Name, package: Option<&Name>) -> String {
 pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
     vec![match notice {
         Notice::FromBuildFile(text) => warning(*text),
+        Notice::AccessWithoutTool(command) => warning(format!(
+            "`assize-tools/access.txt` has lines for `{command}`, which the project does not pin"
+        )),
         Notice::UsingProjectAbove { attribute, file } => {
             note(format!("using `{attribute}` from `{}`", file.display()))
         }
@@ -102,9 +105,6 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
                 "`{name}` has changed but its hash has not, so the old file is used: {cause}"
             ),
         },
-        Notice::BuiltAgain(namesake) => {
-            return namesakes::brief(namesake).into_iter().map(note).collect();
-        }
         Notice::Disputed { action, name, package, verdict } => {
             dispute(action, &format!("{} is {verdict}", step(name, *package)))
         }

@@ -17,7 +17,9 @@ pub fn line(remark: &Remark) -> String {
         Remark::UsualHost { package, host } => {
             format!("no script runs wasm-pack for `{package}`, so its `host` is the usual '{host}'")
         }
-        Remark::MissingBundler { package, bundler, file } => format!(
+        Remark::UnreadScript { package, file } => format!("warning: `{file}` may build `{package}` in another way; compare its options with `host` in the build file"),
+        Remark::Unfinished { cause } => format!("warning: the build file is not complete: {cause}"),
+Remark::MissingBundler { package, bundler, file } => format!(
             "warning: `{file}` is for the bundler {bundler}, which Assize lacks; `{package}` gives \
              only the module and its JavaScript, without pages, assets or a start script"
         ),

@@ -7,7 +7,6 @@ use protocol::name::Name;
 use serde::Serialize;
 use trust::{
     audit::{ActionResult, ClaimStatus, Dispute},
-    date::Day,
     ledger::Ineligible,
 };
 
@@ -94,6 +93,15 @@ pub fn all(trust: &TrustState, findings: &[Finding]) -> Standings {
     standings
 }
 
+/// Returns the time of a builder's last signature, even if that signature no longer counts.
+pub fn last_signature(trust: &TrustState, store: &store::Store, name: &Name) -> Option<u64> {
+    let mut times = trust.voters().keys_of(name).into_iter().filter_map(|key| {
+        let last = store.head(&key).ok()?.len().checked_sub(1)?;
+        Some(store.statements(&key, last).next()?.ok()?.statement().time)
+    });
+    trust.voters().as_of(name).or_else(|| times.next_back())
+}
+
 /// Like [`all`], with the disagreements in the store.
 pub fn read(call: &Call) -> Result<Standings, CliError> {
     let store = call.machine.store()?;
@@ -115,9 +123,7 @@ fn minority(dispute: &Dispute) -> BTreeSet<&Name> {
 /// Tells this user how to stop counting a builder.
 pub fn distrust(call: &Call, trust: &TrustState, builder: &Name) -> Result<String, CliError> {
     let group = call.machine.group()?;
-    let Some((group, member)) =
-        group.as_ref().and_then(|group| Some((group, group.members().get(builder)?)))
-    else {
+    let Some(group) = group.filter(|group| group.members().get(builder).is_some()) else {
         return Ok(format!("to stop trusting {builder}, run `assize trust remove {builder}`"));
     };
     let own = call.machine.keys().attesters()?;
@@ -134,11 +140,9 @@ pub fn distrust(call: &Call, trust: &TrustState, builder: &Name) -> Result<Strin
     if !can_spare(trust, builder) {
         return Ok(request);
     }
-    // An entry in the user's own roster can end a member's votes, but never extend them.
-    let yesterday = Day::from_time(node::attest::now().saturating_sub(86_400));
-    let command =
-        format!("assize trust add {builder} {} --replace --until {yesterday}", member.key);
-    Ok(format!("{request}; to stop counting {builder} on this machine, run `{command}`"))
+    Ok(format!(
+        "{request}; to stop counting {builder} on this machine, run `assize trust remove {builder}`"
+    ))
 }
 
 /// Returns `true` if the other builders can satisfy the policy.

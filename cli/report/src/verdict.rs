@@ -1,13 +1,13 @@
 //! Explains verdicts: the votes, the rules, and the next step.
 
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
 
 use node::machine::votes::judging::needs_own_vote;
 use protocol::{id::ActionId, name::Name, output::Output};
 use trust::{
     date::Day,
     key_status::Invalidation,
-    ledger::{ExcludedClaim, ExclusionReason, Ineligible, ProofStatus},
+    ledger::{ExclusionReason, Ineligible, ProofStatus},
     policy::RuleSource,
     roster::SELF,
     verdict::{Outcome, Reasoning, RuleDetails, RuleStatus, Side, Verdict, Vote, VoterStatus},
@@ -22,6 +22,9 @@ use crate::{
 
 /// Maximum number of verdicts to show.
 pub const VERDICTS_SHOWN_MAX: usize = 8;
+
+/// Maximum number of uncommitted files to show.
+const FILES_SHOWN_MAX: usize = 5;
 
 /// Returns the exit code for a verdict.
 pub fn exit_code(outcome: &Outcome) -> ExitCode {
@@ -46,7 +49,64 @@ pub fn mark(outcome: &Outcome) -> (Style, &'static str, &'static str) {
 /// the line.
 pub fn summary(name: &str, verdict: &Verdict) -> (Style, &'static str, String) {
     let (style, sign, _) = mark(&verdict.outcome);
-    (style, sign, format!(" {name}: {verdict}"))
+    (
+        style,
+        sign,
+        format!(" {name}: {}", missing_votes(verdict).unwrap_or_else(|| verdict.to_string())),
+    )
+}
+
+/// Says who must still agree, unless the rule needs more than a number of votes to explain.
+fn missing_votes(verdict: &Verdict) -> Option<String> {
+    let Reasoning { sides, missing, rule, .. } = &verdict.reasoning;
+    let RuleDetails::AtLeast { have, need, distinct, of } = &rule.is else { return None };
+    let [side] = &sides[..] else { return None };
+    let lacking =
+        need.checked_sub(*have).filter(|lacking| (1..=missing.len()).contains(lacking))?;
+
+    let is_plain = of.iter().all(|part| {
+        matches!(
+            part.is,
+            RuleDetails::Voter { status: VoterStatus::Agrees | VoterStatus::Nothing, .. }
+        )
+    });
+    // A remark in brackets says that this is not the group's current rule.
+    let has_remark = rule.rule.ends_with(')');
+    if verdict.outcome != Outcome::Pending
+        || !is_plain
+        || has_remark
+        || !distinct.is_empty()
+        || of.len() > VERDICTS_SHOWN_MAX
+    {
+        return None;
+    }
+
+    let builders = output::list(side.votes.iter().map(|vote| &vote.voter));
+    let verb = if side.votes.len() == 1 { "has" } else { "have" };
+    let others = if lacking == missing.len() {
+        output::list(missing)
+    } else if lacking == 1 {
+        Vec::from_iter(missing.iter().map(Name::as_str)).join(" or ")
+    } else {
+        format!("{lacking} of {}", output::list(missing))
+    };
+    Some(format!("pending: {builders} {verb} built it; {others} must agree"))
+}
+
+/// Names the files by which a checkout differs from its commit, if there are any.
+pub fn uncommitted(files: &[PathBuf]) -> Option<String> {
+    let mut names = Vec::from_iter(
+        files.iter().take(FILES_SHOWN_MAX).map(|file| format!("`{}`", file.display())),
+    );
+    if files.len() > FILES_SHOWN_MAX {
+        names.push(format!("{} more", files.len() - FILES_SHOWN_MAX));
+    }
+
+    let text = format!(
+        "note: votes for the commit do not cover your untracked or changed {}",
+        output::list(&names)
+    );
+    (!files.is_empty()).then(|| protocol::plain::escape_line(&text))
 }
 
 /// Like [`summary`], but formatted for a terminal.
@@ -68,7 +128,7 @@ pub fn explain(action: &ActionId, package: &Name, verdict: &Verdict) -> Vec<Line
         word.and(format!("  {package}  {action}")),
         Line::new(describe_rule_source(reasoning)),
     ];
-    add_rule_lines(&reasoning.rule, &reasoning.excluded, 0, &mut lines);
+    add_rule_lines(&reasoning.rule, reasoning, 0, &mut lines);
     for side in &reasoning.sides {
         lines.push(describe_side(side));
         lines.extend(side.votes.iter().map(|vote| Line::new(describe_vote(vote)).indented(2)));
@@ -112,12 +172,13 @@ fn describe_rule_source(reasoning: &Reasoning) -> String {
     }
 }
 
-fn add_rule_lines(
-    node: &RuleStatus,
-    excluded: &[ExcludedClaim],
-    depth: usize,
-    lines: &mut Vec<Line>,
-) {
+fn add_rule_lines(node: &RuleStatus, reasoning: &Reasoning, depth: usize, lines: &mut Vec<Line>) {
+    if is_refuted(&node.rule, &reasoning.sides) {
+        return lines.push(
+            Line::styled(Style::Error, format!("✘ {}: refuted here", node.rule)).indented(depth),
+        );
+    }
+
     let mark =
         if node.met { Line::styled(Style::Good, "✔") } else { Line::styled(Style::Dim, "·") };
     let line = mark.and(format!(" {}: ", node.rule)).indented(depth);
@@ -133,7 +194,7 @@ fn add_rule_lines(
                 }
                 VoterStatus::Differs => line.and_styled(Style::Error, "got different outputs"),
                 VoterStatus::Nothing => {
-                    match excluded.iter().any(|claim| claim.voter.as_str() == node.rule) {
+                    match reasoning.excluded.iter().any(|claim| claim.voter.as_str() == node.rule) {
                         true => line.and("no vote that counts"),
                         false => line.and("no vote yet"),
                     }
@@ -156,9 +217,17 @@ fn add_rule_lines(
                 format!(" ({})", distinct.join(", "))
             };
             lines.push(line.and(format!("has {have}, needs {need}{distinct}")));
-            of.iter().for_each(|node| add_rule_lines(node, excluded, depth + 1, lines));
+            of.iter().for_each(|node| add_rule_lines(node, reasoning, depth + 1, lines));
         }
     }
+}
+
+/// Returns `true` if this machine has executed the action, and has got other outputs than a voter.
+fn is_refuted(voter: &str, sides: &[Side]) -> bool {
+    let [own, theirs] = [SELF, voter].map(|name| {
+        sides.iter().position(|side| side.votes.iter().any(|vote| vote.voter.as_str() == name))
+    });
+    own.is_some() && theirs.is_some() && own != theirs
 }
 
 pub(crate) fn describe_ineligibility(ineligible: &Ineligible) -> String {

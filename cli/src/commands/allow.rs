@@ -5,7 +5,11 @@ use std::{
     process::ExitCode,
 };
 
-use node::access::Permission;
+use node::{
+    access::{Access, Permission},
+    machine::install::pinning,
+    tools::{Tools, declared},
+};
 use protocol::name::Name;
 use report::{
     exit::{CliError, Code},
@@ -36,7 +40,7 @@ pub(crate) struct Allow {
     #[arg(long, value_name = "PATH")]
     write: Vec<PathBuf>,
 
-    /// Let it read an environment variable
+    /// Let it read an environment variable, or all of them with `*`
     #[arg(long, value_name = "NAME")]
     env: Vec<String>,
 
@@ -52,47 +56,84 @@ pub(crate) struct Allow {
     #[arg(long, value_name = "COMMAND")]
     without: Vec<String>,
 
+    /// Also write the change to the project's pins, so that each colleague approves it once
+    #[arg(long, conflicts_with = "all")]
+    project: bool,
+
     /// Take the named access back, or all of it if none is named
     #[arg(long)]
     revoke: bool,
 }
 
 impl Allow {
-    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let [read, write] = [self.read, self.write]
+    /// Returns the permissions that the options name.
+    fn named(&self) -> Result<Access, CliError> {
+        let [read, write] = [&self.read, &self.write]
             .map(|all| all.iter().map(|path| real(path)).collect::<Result<Vec<_>, _>>());
         let given = [
-            ("read", read?),
-            ("write", write?),
-            ("env", self.env),
-            ("listen", self.listen),
-            ("connect", self.connect),
+            ("read", &read?),
+            ("write", &write?),
+            ("env", &self.env),
+            ("listen", &self.listen),
+            ("connect", &self.connect),
+            ("without", &self.without),
         ];
-        let mut named = Vec::from_iter(self.all.then(Permission::everything));
-        for (kind, values) in given {
+
+        let mut named = Access::from_iter(self.all.then(Permission::everything));
+        for (option, values) in given {
             for value in values {
-                let invalid =
-                    |why| CliError::new(Code::Usage, format!("invalid `--{kind}`: {why}"));
-                named.push(Permission::from_user(kind, value).map_err(invalid)?);
+                let permission = Permission::from_option(option, value);
+                named.insert(permission.map_err(|why| {
+                    CliError::new(Code::Usage, format!("invalid `--{option}`: {why}"))
+                })?);
             }
         }
-        for command in &self.without {
-            let invalid = |why| CliError::new(Code::Usage, format!("invalid `--without`: {why}"));
-            named.push(node::access::Permission::without(command).map_err(invalid)?);
-        }
+        Ok(named)
+    }
+
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let named = self.named()?;
+        let change = |all: &mut Access| {
+            if self.revoke {
+                all.retain(|permission| !named.is_empty() && !named.contains(permission));
+            } else {
+                all.extend(named.iter().cloned());
+            }
+        };
+
         let mut profile = context.machine.profile()?;
-        if let Ok(Some(tools)) = node::tools::Tools::find()
-            && profile
+        // Damaged pins must not keep the user from changing an installed program.
+        let tools = if self.project { Tools::find()? } else { Tools::find().ok().flatten() };
+        let pinning = tools.filter(|tools| {
+            profile
                 .read(&tools.generation())
                 .is_ok_and(|generation| generation.programs.contains_key(&self.name))
-        {
+        });
+        if let Some(tools) = &pinning {
             context.tell(&format!("this applies to the `{}` that the project pins", self.name));
             profile = profile.within(&tools.generation());
+        } else if self.project {
+            return Err(CliError::new(
+                Code::NotFound,
+                format!("`{}` is not among the active tools of a project here", self.name),
+            )
+            .hint(format!("run `assize use {}` first", self.name)));
         }
-        let allowed = profile.allow(&self.name, |all| match self.revoke {
-            true => all.retain(|permission| !named.is_empty() && !named.contains(permission)),
-            false => all.extend(named),
-        })?;
+
+        let mut allowed = profile.allow(&self.name, change)?;
+        let mut of_project = profile.declared(&self.name)?;
+        if let Some(tools) = pinning.filter(|_| self.project) {
+            pinning::declare(&context.call(), &tools, &self.name, change)?;
+            change(&mut of_project);
+            let file = declared::path(&tools.directory);
+            context.tell(&output::plain(&format!("add `{}` to your next commit", file.display())));
+        } else if self.revoke && !of_project.is_empty() {
+            context.tell(
+                "note: the access that the project declares stays, unless you add `--project`",
+            );
+        }
+
+        allowed.extend(of_project);
         if context.json {
             output::json("allowed", &allowed)?;
         } else if allowed.is_empty() {
@@ -106,12 +147,9 @@ impl Allow {
     }
 }
 
-/// Resolves symlinks now, because the user means what they lead to now.
 fn real(path: &Path) -> Result<String, CliError> {
-    let resolved =
-        node::run::real_path(path).map_err(|error| CliError::unreadable(path, &error))?;
-    platform::paths::to_program(&resolved).into_os_string().into_string().map_err(|path| {
-        CliError::new(Code::Usage, format!("the path {path:?} is not UTF-8"))
+    declared::real_path(path).map_err(|error| {
+        CliError::new(Code::Usage, format!("cannot allow {path:?}: {error}"))
             .hint("allow a directory above it")
     })
 }

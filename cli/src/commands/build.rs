@@ -6,7 +6,10 @@ use node::{
     eval::{Evaluation, Mode},
     machine::{
         BuildOptions, RequestedOutput,
-        build::shell::{self, Moment},
+        build::{
+            editor,
+            shell::{self, Moment},
+        },
         label, requested_outputs,
     },
     realise::Realised,
@@ -19,7 +22,7 @@ use report::{
 use store::Store;
 
 use crate::{
-    args::{BuildArgs, ProjectArgs},
+    args::{BuildArgs, CommitArgs, ProjectArgs},
     build_output::{self, OutputArgs},
     build_shell,
     context::Context,
@@ -39,6 +42,9 @@ pub(crate) struct Build {
 
     #[command(flatten)]
     project: ProjectArgs,
+
+    #[command(flatten)]
+    commit: CommitArgs,
 
     #[command(flatten)]
     building: BuildArgs,
@@ -68,8 +74,12 @@ pub(crate) struct Build {
     /// editor, and it saves your changes to the source as a patch. No result is stored or signed.
     #[arg(long, value_name = "WHEN", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "failure", value_parser = build_shell::parse_moment)]
-    #[arg(conflicts_with_all = ["all", "rebuild", "check", "dry_run", "output", "pin", "share", "keep_failed"])]
+    #[arg(conflicts_with_all = ["all", "rebuild", "check", "dry_run", "output", "pin", "share", "keep_failed", "commit"])]
     shell: Option<Moment>,
+
+    /// Only write `.assize-editor`, with the flags for clangd and the imports for Jsonnet's tools
+    #[arg(long, conflicts_with_all = ["all", "rebuild", "check", "dry_run", "output", "pin", "share", "shell", "commit"])]
+    editor: bool,
 }
 
 impl Build {
@@ -83,6 +93,9 @@ impl Build {
         let mode = if self.all { Mode::All } else { Mode::Build };
         let (root, evaluation) =
             context.call().evaluate_all(&self.project.get(), attributes, mode)?;
+        if self.editor {
+            return self.write_editor_files(context, &evaluation);
+        }
         if evaluation.roots.is_empty() {
             return Err(CliError::new(Code::NotFound, "found nothing to build")
                 .hint("run `assize eval --list` to list the attributes"));
@@ -96,6 +109,30 @@ impl Build {
         }
         let outputs = self.build(context, &store, &root, &evaluation)?;
         self.to.deliver(context, &store, &outputs)?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn write_editor_files(
+        &self,
+        context: &Context,
+        evaluation: &Evaluation,
+    ) -> Result<ExitCode, CliError> {
+        let files = editor::write(
+            &context.call(),
+            &self.project.get(),
+            evaluation,
+            &self.building.options(),
+        )?;
+
+        if context.json {
+            output::json("editor", &files)?;
+        } else {
+            let count = output::count(files.compilations, "C or C++ file");
+            output::say(&output::plain(&format!(
+                "wrote `{}`, with the flags of {count}",
+                files.directory.display()
+            )))?;
+        }
         Ok(ExitCode::SUCCESS)
     }
 
@@ -142,6 +179,12 @@ impl Build {
                 Style::Good.paint("✔"),
                 output::count(n, "build")
             ));
+        }
+        for (action, _) in roots.values().filter(|_| options.share) {
+            if store.realisation(action)?.is_none() {
+                context.tell("note: a result that was not built here gets no vote from this machine; add `--no-substitute` to check it");
+                break;
+            }
         }
         if options.share || !executed.is_empty() && context.machine.config()?.shares(root) {
             context.tell_if_not_sent();

@@ -17,7 +17,11 @@ use report::{
 use serde_json::json;
 use trust::verdict::{Outcome, Verdict};
 
-use crate::{args::ProjectArgs, build_output::OutputArgs, context::Context};
+use crate::{
+    args::{CommitArgs, ProjectArgs},
+    build_output::OutputArgs,
+    context::Context,
+};
 
 /// Download outputs that enough trusted builders agree on
 ///
@@ -37,7 +41,10 @@ pub(crate) struct Fetch {
     #[command(flatten)]
     project: ProjectArgs,
 
-    /// Wait until enough builders agree, or for at most SECONDS if given
+    #[command(flatten)]
+    commit: CommitArgs,
+
+    /// Wait until enough builders agree or the outputs are disputed, or for at most SECONDS if given
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "31536000")]
     wait: Option<u32>,
 
@@ -76,26 +83,26 @@ impl Fetch {
         let policy = self.policy.as_deref().map(read_policy).transpose()?;
         let wait = Duration::from_secs(self.wait.unwrap_or(0).into());
         let request = FetchRequest { evaluation: Default::default(), actions, policy, wait };
-        let plan =
-            call.plan_fetch_of(&store, &self.project.get(), &attributes, request, |plan| {
-                explain(context, plan);
-                context
-                    .tell("waiting for more votes, and asking rebuilders to build what is missing");
-                context.tell(
-                    "note: by default, a rebuilder ignores machines that are not in its roster",
-                );
-            })?;
+        let group = context.machine.group()?;
+        let own = context.machine.keys().attesters()?;
+        let is_outsider = group.as_ref().is_some_and(|group| group.member(&own).is_none());
+        let plan = call.plan_fetch_of(&store, &self.project.get(), &attributes, request, |plan| {
+            explain(context, plan);
+            if is_outsider {
+                context.tell("waiting for more votes; you are no member, so nobody builds this at your request");
+            } else {
+                context.tell("waiting for more votes, and asking the rebuilders that trust this machine for them");
+            }
+        })?;
+
+        let is_alone = group.is_none() && context.machine.roster().read()?.is_empty();
+        if is_alone && plan.outputs.is_none() && !context.json && !attributes.is_empty() {
+            return Err(CliError::new(Code::Pending, "you trust no builders yet, so there is nothing to fetch")
+                .hint("run `assize join LINK` to use a group's builds, or `assize build` to build it here"));
+        }
         self.print_plan(context, &plan)?;
-        let outputs =
-            plan.accepted().map_err(CliError::from).map_err(|error| match error.code {
-                Code::Pending if lacks_own_vote(&plan) => {
-                    error.hint("run `assize build` to build it here, because your policy needs the vote of this machine")
-                }
-                Code::Pending if self.wait.is_some() => {
-                    error.hint("run `assize build` to build it here, or wait longer if other builders have not voted")
-                }
-                _ => error,
-            })?;
+        let outputs = plan.accepted().map_err(|error| self.with_hint(error.into(), &plan))?;
+
         let bytes = substitute::total(&plan.download);
         if !plan.download.is_empty() {
             context.tell(&format!(
@@ -110,6 +117,20 @@ impl Fetch {
             self.to.deliver(context, &store, outputs)?;
         }
         Ok(ExitCode::SUCCESS)
+    }
+
+    fn with_hint(&self, error: CliError, plan: &FetchPlan) -> CliError {
+        if error.code != Code::Pending {
+            error
+        } else if lacks_own_vote(plan) {
+            error.hint("run `assize build` to build it here, because your policy needs the vote of this machine")
+        } else if !plan.uncommitted.is_empty() {
+            error.hint("run `assize fetch --commit` to get the commit as it is in Git, or `assize build` to build your files")
+        } else if self.wait.is_some() {
+            error.hint("run `assize build` to build it here, or wait longer if other builders have not voted")
+        } else {
+            error
+        }
     }
 
     /// Prints the verdicts. With `--dry-run --json`, prints the whole plan on stdout instead.
@@ -152,6 +173,7 @@ fn explain(context: &Context, plan: &FetchPlan) {
     if lines.len() > VERDICTS_SHOWN_MAX {
         context.tell(&format!("and {} more", lines.len() - VERDICTS_SHOWN_MAX));
     }
+    verdict::uncommitted(&plan.uncommitted).inspect(|note| context.tell(note));
     plan.unaccepted.iter().flat_map(provenance::gaps).for_each(|gap| context.tell(&gap));
     provenance::describe(&plan.sources).iter().for_each(|line| context.tell(line));
 }

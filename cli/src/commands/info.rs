@@ -103,13 +103,14 @@ impl Info {
             .description
             .iter()
             .try_for_each(|description| output::say(&escape_line(description)))?;
+        let group = context.machine.group()?;
         let installed = programs.iter().map(|(name, program)| {
             (
                 "installed",
                 format!(
                     "{} as `{name}` ({})",
                     installed::short(program),
-                    installed::describe(&program.from)
+                    installed::origin(&program.from, group.as_ref())
                 ),
             )
         });

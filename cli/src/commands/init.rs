@@ -1,6 +1,9 @@
 //! `assize init`: creates a project.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use node::{
     machine::project::setup::{self, Enclosing, Product, Setup},
@@ -8,6 +11,7 @@ use node::{
     shell::quote,
     template,
 };
+use platform::paths::{Real as _, with_slashes};
 use protocol::{name::Name, plain::escape_line};
 use report::{
     exit::{CliError, Code},
@@ -32,6 +36,10 @@ pub(crate) struct Init {
     /// Project directory, created if necessary; the program is named after it
     #[arg(value_name = "DIR", default_value = ".")]
     directory: PathBuf,
+
+    /// Set up only the Cargo package in this directory inside DIR
+    #[arg(long, value_name = "DIR")]
+    subdirectory: Option<String>,
 }
 
 impl Init {
@@ -41,10 +49,23 @@ impl Init {
         let call = context.call();
         let packages = call.pin_newest(&name, &Origin::Builtin)?;
         if let Some(enclosing) = setup::enclosing(&absolute) {
-            return Err(elsewhere(&enclosing));
+            return Err(elsewhere(
+                &enclosing,
+                &absolute.join(self.subdirectory.unwrap_or_default()),
+            ));
         }
+
+        let inside = self
+            .subdirectory
+            .as_deref()
+            .map(|path| path.trim_start_matches("./").trim_end_matches('/'));
         let derived = match setup::existing(&absolute) {
-            None => setup::derive(&call, &absolute, &name)?,
+            None => {
+                setup::derive(&call, &absolute, inside, &name).map_err(|error| match error {
+                    node::machine::Error::Eval(error) => CliError::refusal(error),
+                    other => other.into(),
+                })?
+            }
             Some(_) => None,
         };
         match &derived {
@@ -80,18 +101,20 @@ impl Init {
     }
 }
 
-fn elsewhere(enclosing: &Enclosing) -> CliError {
-    let (message, directory, more) = match enclosing {
-        Enclosing::Workspace(directory) => {
-            ("the package is part of a larger workspace".into(), directory, "")
-        }
+/// Sends the user to the directory that has all files of the package that they have `chosen`.
+fn elsewhere(enclosing: &Enclosing, chosen: &Path) -> CliError {
+    let (message, top) = match enclosing {
+        Enclosing::Workspace(top) => ("the package is part of a larger workspace".into(), top),
         Enclosing::Files { top, path } => (
             format!("the dependency or symlink `{}` leads out of the package", escape_line(path)),
             top,
-            "; if that chooses another package, name this one's directory in the field `directory`",
         ),
     };
-    let directory = output::plain(&quote(&directory.to_string_lossy()));
+
+    let chosen = chosen.real().unwrap_or(chosen.into());
+    let inside = with_slashes(chosen.strip_prefix(top).unwrap_or(&chosen));
+    let [top, inside] =
+        [top.as_path(), &inside].map(|path| output::plain(&quote(&path.to_string_lossy())));
     CliError::new(Code::Failed, message)
-        .hint(format!("run `assize init {directory}`, and build there{more}"))
+        .hint(format!("run `assize init {top} --subdirectory {inside}`, and build there"))
 }

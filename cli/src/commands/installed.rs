@@ -10,7 +10,7 @@ use node::{
 use protocol::{name::Name, plain::escape_line};
 use report::{
     exit::CliError,
-    installed::{describe, short},
+    installed::{origin, short},
     output::{self, Line, Style},
     packages,
 };
@@ -55,11 +55,17 @@ impl List {
         if programs.is_empty() {
             context.tell("no programs are installed; run `assize search` to see the packages");
         }
+        // A damaged group must not hide the programs.
+        let group = context.machine.group().ok().flatten();
         let width = programs.keys().map(|name| name.as_str().len()).max().unwrap_or(0);
         for (name, program) in &programs {
             let mut columns = vec![format!("{:width$}", name.as_str()), short(program)];
             columns.extend(program.description.as_deref().map(escape_line));
-            output::say(&format!("{}  ({})", columns.join("  "), describe(&program.from)))?;
+            output::say(&format!(
+                "{}  ({})",
+                columns.join("  "),
+                origin(&program.from, group.as_ref())
+            ))?;
             for permission in
                 program.access.iter().filter(|permission| !permission.is_current_directory())
             {

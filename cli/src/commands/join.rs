@@ -65,6 +65,12 @@ fn join(context: &Context, text: &str, yes: bool) -> Result<Document, CliError> 
     } else if text.starts_with("peer:") {
         return Err(CliError::new(Code::Usage, "this is a ticket, or only a part of a link")
             .hint("copy the whole link, which begins with `assize://`, or pass a ticket to `assize peer add`"));
+    } else if is_no_file(text.as_ref()) {
+        return Err(CliError::new(
+            Code::NotFound,
+            format!("`{text}` is no link, and no file with a group's document"),
+        )
+        .hint("ask a member for the link from `assize group show --link`"));
     } else {
         context.call().plan_join(read_document(text.as_ref())?, None)?
     };
@@ -81,6 +87,10 @@ fn join(context: &Context, text: &str, yes: bool) -> Result<Document, CliError> 
     old.iter().flat_map(|old| group::changes(old, &new)).for_each(|line| context.tell(&line));
     node::machine::group::updates::tell(&context.call(), old.as_ref(), &new)?;
     Ok(new)
+}
+
+fn is_no_file(path: &std::path::Path) -> bool {
+    !report::file::is_standard(path) && (path.is_dir() || !path.exists())
 }
 
 /// Agrees to the latest version of the store's group, and returns it.

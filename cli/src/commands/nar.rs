@@ -113,6 +113,7 @@ fn restore(context: &Context, archive: &Path, to: &Path) -> Result<(), CliError>
         // The attempt names what is wrong with the path.
         _ => unpack(to).map_err(|error| refused(&error))?,
     };
+    context.machine.written().note(to);
     if context.json {
         let data = json!({
             "path": to.display().to_string(),

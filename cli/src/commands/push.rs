@@ -47,11 +47,16 @@ pub(crate) struct Push {
     #[arg(long, value_enum, value_name = "KIND")]
     archives: Option<Archives>,
 
+    /// Also write the recipes and sources of all shared builds, so that members can repeat them
+    #[arg(long, value_enum, value_name = "READERS", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "private")]
+    sources: Option<Sources>,
+
     /// Write archives over 24 MiB in parts, for hosts that limit the size of files
     #[arg(long)]
     split: bool,
 
-    /// Sign the shared builds with this key, whose feed is kept at the destination; `-` is stdin
+    /// Sign the shared builds and the releases with this key, whose feed is kept at the destination; `-` is stdin
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 
@@ -74,12 +79,21 @@ pub(super) enum Archives {
     None,
 }
 
+#[derive(clap::ValueEnum, Clone, Copy, Debug)]
+enum Sources {
+    /// Only if every mirror of the group demands a login; this is the default
+    Private,
+    /// Even if everyone can read the mirror
+    Public,
+}
+
 impl Push {
     pub(super) fn to(place: PathBuf) -> Self {
         Self {
             place,
             url: None,
             archives: None,
+            sources: None,
             split: true,
             key_file: None,
             new: false,
@@ -111,13 +125,20 @@ impl Push {
         context: &Context,
     ) -> Result<(Pushed, Option<Invitation>), CliError> {
         let call = &context.call().with_whole_feeds();
-        let kind = self.archives.map(|archives| match archives {
+        let mut options = pushing::PushOptions::default();
+        options.archives = self.archives.map(|archives| match archives {
             Archives::Outputs => machine::Archives::Outputs,
             Archives::All => machine::Archives::All,
             Archives::None => machine::Archives::None,
         });
-        let builder = self.key_file.as_deref().map(read_key).transpose()?;
-        let pushed = pushing::push(call, &self.place, kind, builder, self.split)?;
+        options.sources = self.sources.map(|readers| match readers {
+            Sources::Private => pushing::Sources::Private,
+            Sources::Public => pushing::Sources::Public,
+        });
+        options.builder = self.key_file.as_deref().map(read_key).transpose()?;
+        options.splits = self.split;
+
+        let pushed = pushing::push(call, &self.place, options)?;
         let Some(group) = &pushed.group else { return Ok((pushed, None)) };
         let link = call.link(group, self.url.clone())?;
         // A job must still commit its votes.

@@ -9,7 +9,7 @@ use node::{
 use protocol::plain::escape_line;
 use report::{
     exit::{CliError, Code},
-    file, output, releases,
+    output, releases,
 };
 use trust::roster::SELF;
 
@@ -159,7 +159,7 @@ impl Release {
                 },
             )?;
         let (judged, write) = call.prepare_release_file(&store, &found)?;
-        file::write(&self.output, |to| Ok(write(to)?))?;
+        context.write_file(&self.output, |to| Ok(write(to)?))?;
         context.tell(&format!("wrote {}, {}", found.label(), releases::reproduced_by(&judged)));
         Ok(ExitCode::SUCCESS)
     }

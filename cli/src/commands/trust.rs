@@ -255,23 +255,50 @@ fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<(ActionId,
     Ok(accepted)
 }
 
+/// The note of an entry that ends the votes of a group's member on this machine.
+const REMOVED: &str = "removed on this machine";
+
+/// Returns the entry that keeps a member of the group from counting. Only the admins can take a
+/// member out of the document, but the user's own roster can end its votes.
+fn entry_after_removal(context: &Context, name: &Name) -> Result<Option<Attester>, CliError> {
+    let group = context.machine.group()?;
+    let Some(member) = group.as_ref().and_then(|group| group.members().get(name)) else {
+        return Ok(None);
+    };
+
+    // Removing an entry from `trust add --until` has always undone that limit.
+    let roster = context.machine.roster().read()?;
+    if roster
+        .get(name)
+        .is_some_and(|own| own.until.is_some() && own.note.as_deref() != Some(REMOVED))
+    {
+        context.tell(&format!(
+            "note: the group's member `{name}` counts again; repeat this command to stop that"
+        ));
+        return Ok(None);
+    }
+
+    context.tell(&format!("note: `{name}` stays a member, but no longer counts here; `assize trust add {name} {} --replace` undoes that", member.key));
+    let midnight = node::attest::now() / 86_400 * 86_400;
+    Ok(Some(Attester {
+        until: Some(midnight),
+        note: Some(REMOVED.into()),
+        ..Attester::new(member.key)
+    }))
+}
+
 fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    if context.machine.group()?.is_some_and(|group| group.members().get(name).is_some()) {
-        let what = format!("the group's member `{name}` stays, until its admins remove it");
-        if context.machine.roster().read()?.get(name).is_none() {
-            let call = context.call();
-            let advice = standings::distrust(&call, &call.judgement(&store, None)?, name)?;
-            return Err(CliError::new(Code::NotFound, what).hint(advice));
-        }
-        context.tell(&format!("note: {what}"));
-    }
+    let remainder = entry_after_removal(context, name)?;
     if let Err(error) = context.call().require_whole_feeds(&store) {
         context.tell(&output::plain(&format!("note: some outputs cannot be judged: {error}")));
     }
     let before = accepted(context, &store)?;
     let rule = general_rule(context);
-    change(context, |roster| roster.remove(name))?;
+    change(context, |roster| {
+        let removed = roster.remove(name).map(drop);
+        remainder.map_or(removed, |entry| roster.add(name.clone(), entry))
+    })?;
     let after = accepted(context, &store)?;
     print_policy_notes(context, rule);
     let doubtful = BTreeSet::from_iter(before.difference(&after).map(|(action, _)| action));

@@ -1,5 +1,6 @@
 //! `assize verify`: checks a release, or a file against its source.
 
+mod answers;
 mod file;
 
 use std::{collections::BTreeSet, io::Read as _, path::Path, process::ExitCode};
@@ -37,8 +38,8 @@ const RELEASE_START: [u8; 19] = *b"\x0d\0\0\0\0\0\0\0nix-archive";
 /// For a module, a bundle, an npm tarball, a directory or a SHA-256, gets the outputs of its source
 /// from votes, or else builds them. A source without a build file gets that of `assize init`.
 /// Nothing in the source runs outside the sandbox. Lists each input that is neither source text,
-/// toolchain nor locked dependency. Exits with 0 if the bytes are equal. Otherwise, shows the
-/// differences, and exits with 102.
+/// toolchain nor locked dependency. Exits with 0 if the bytes are equal. If they differ, shows how,
+/// and exits with 102. Any other code means that the file could not be checked, or fails `--policy`.
 ///
 /// For a release, evaluates its sources, and applies your policy to every step of the build. Builds
 /// nothing. A release file is checked without network access. Exits with 0 if the release is

@@ -11,7 +11,10 @@ use report::exit::{CliError, Code};
 use serde_json::Value;
 
 use self::verdicts::Explainer;
-use crate::{args::ProjectArgs, context::Context};
+use crate::{
+    args::{CommitArgs, ProjectArgs},
+    context::Context,
+};
 
 /// Explain why a program is accepted, disputed or pending
 ///
@@ -26,6 +29,9 @@ use crate::{args::ProjectArgs, context::Context};
 pub(crate) struct Why {
     #[command(flatten)]
     subject: Subject,
+
+    #[command(flatten)]
+    commit: CommitArgs,
 
     /// Also show the status of all dependencies
     #[arg(long)]
@@ -61,6 +67,14 @@ impl Subject {
         policy: Option<Value>,
         all: bool,
     ) -> Result<ExitCode, CliError> {
+        if self.target.is_empty()
+            && !self.project.get().is_named()
+            && !std::path::Path::new(node::eval::BUILD_FILE).exists()
+        {
+            return Err(CliError::new(Code::NotFound, "this directory has no project to explain")
+                .hint("name a program, as in `assize why jq`"));
+        }
+
         let store = &context.machine.store()?;
         let call = &context.call().with_policy(policy);
         let subject = subjects::find(call, store, &self.project.get(), &self.target)?;

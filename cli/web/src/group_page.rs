@@ -140,7 +140,7 @@ impl GroupPage<'_> {
             html! {
                 td { strong { (name) } @if let Some(operator) = &member.operator { span.dim { " run by " (operator) } } }
                 td { (page::line(&standing)) }
-                td { @match as_of { Some(as_of) => (time(as_of)), None => "never" } }
+                td { @match as_of { Some(as_of) => (time(as_of)), None => "none that counts" } }
                 td { details { summary { "Key" } code.dim { (member.key) } } }
             }
         };

@@ -40,6 +40,9 @@ const EVERYTHING: &str = "/...";
 /// Precedes a command that counts as absent, in a path to read. To earlier releases, that path does not exist.
 const WITHOUT: &str = "/..../";
 
+/// Stands for all variables, in a path to read. To earlier releases, that path does not exist.
+const ALL_VARIABLES: &str = "/.....";
+
 /// The set of permissions that a package declares.
 pub type Access = BTreeSet<Permission>;
 
@@ -69,6 +72,7 @@ pub enum Meaning<'p> {
     Everything,
     CurrentDirectory,
     Variable(&'p str),
+    AllVariables,
     Listen(SocketAddr),
     Connect(&'p Destination),
 }
@@ -98,8 +102,30 @@ impl Permission {
         }
     }
 
+    pub fn all_variables() -> Self {
+        Self::Read(ALL_VARIABLES.into())
+    }
+
+    /// Parses an option of `assize allow`, such as `env` or `without`, with its value.
+    pub fn from_option(option: &str, value: &str) -> Result<Self, String> {
+        match (option, value) {
+            ("env", "*") => Ok(Self::all_variables()),
+            ("without", _) => Self::without(value),
+            ("read" | "write", _) if value.starts_with(EVERYTHING) => {
+                Err(format!("`{value}` is a reserved name"))
+            }
+            ("read" | "write" | "env" | "listen" | "connect", _) => {
+                Self::from_user(option, value.into())
+            }
+            _ => Err(format!(
+                "expected `read`, `write`, `env`, `without`, `listen` or `connect`, found {option:?}"
+            )),
+        }
+    }
+
     pub fn meaning(&self) -> Meaning<'_> {
         match self {
+            Self::Read(path) if path == ALL_VARIABLES => Meaning::AllVariables,
             Self::Read(path) => {
                 if let Some(pattern) = path.strip_prefix(ABOVE) {
                     Meaning::Settings(pattern)
@@ -143,6 +169,7 @@ impl Permission {
         let permission = Self::parse(kind, value, VALUE_BYTES_MAX)?;
         match permission.meaning() {
             Meaning::Everything => Err("only a user can allow all files".into()),
+            Meaning::AllVariables => Err("only a user can allow all variables".into()),
             Meaning::Without(_) => Err("only a user can let a command count as absent".into()),
             _ => Ok(permission),
         }
@@ -203,6 +230,9 @@ impl fmt::Display for Permission {
             Meaning::Without("*") => f.write_str("do without all native commands"),
             Meaning::Without(command) => write!(f, "do without the native command {command}"),
             Meaning::Everything => f.write_str("use all your files and variables"),
+            Meaning::AllVariables => {
+                f.write_str("read all your variables, with any secrets in them")
+            }
             Meaning::CurrentDirectory => f.write_str("read the variable PWD"),
             Meaning::Variable(name) => write!(f, "read the variable {name}"),
             Meaning::Listen(address) => write!(f, "accept connections on {address}"),

@@ -10,12 +10,29 @@
 //! the data did not exist. An action from a peer is not executed if one of its inputs is private
 //! here, because the signed result could reveal the content of that input.
 
-use protocol::{action::Action, id::NarHash, output::Outputs};
+use protocol::{
+    action::Action,
+    id::{ActionId, NarHash},
+    message::KnownAction,
+    output::Outputs,
+};
 use store::{DiskError, LookupError, Realisation, Store};
 
 /// Shares an action, along with its inputs and outputs.
 pub fn share(store: &Store, action: &Action, outputs: &Outputs) -> Result<(), DiskError> {
     store.share(Some(&action.id()), action.inputs().chain(nars(outputs)))
+}
+
+/// Returns an action with the sizes of its inputs, if it is shared. A missing input has the size 0.
+#[doc(hidden)]
+pub fn shared_action(store: &Store, id: &ActionId) -> Result<Option<KnownAction>, LookupError> {
+    let action = if store.is_shared_action(id) { store.action(id)? } else { None };
+    let Some(action) = action else { return Ok(None) };
+
+    let files = action.inputs().map(|nar| store.nar_path(nar).metadata());
+    let sizes = files.map(|file| file.map_or(0, |file| file.len())).collect();
+    let name = store.realisation(id)?.map(|built| built.name);
+    Ok(Some(KnownAction { action, name, sizes }))
 }
 
 /// Returns one of an action's private inputs, if it has any. A missing input does not count,

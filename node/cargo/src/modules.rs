@@ -138,6 +138,13 @@ pub fn candidates(outline: &Outline) -> Result<Vec<Module>> {
     Ok(found)
 }
 
+/// Returns the package in a directory, whatever else the project has.
+#[doc(hidden)]
+pub fn candidate_in(outline: &Outline, directory: &str) -> Result<Module> {
+    let package = Manifest::read(outline, directory)?;
+    Module::new(&workspace_of(outline, &package)?, &package, None)
+}
+
 /// Returns the nearest workspace that has a package as a member, or else the package's own.
 fn workspace_of<'o>(outline: &'o Outline, package: &Manifest) -> Result<Workspace<'o>> {
     let has_package = |workspace: &Workspace<'_>| {

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, ops::Deref, path::Path, sync::OnceLock};
 
-use local::cache::Cache;
+use local::{cache::Cache, written::Written};
 use protocol::{derivation::Derivation, id::DerivationId};
 
 use super::{
@@ -85,10 +85,22 @@ pub fn evaluate_cached(
     exe: &Path,
     cache: &Cache,
     request: &Request,
+    on_trace: impl FnMut(&str),
+) -> Result<Evaluation, EvalError> {
+    evaluate_project(exe, cache, None, request, on_trace)
+}
+
+/// Like [`evaluate_cached`], but the sources omit what Assize has `written` into the project.
+#[doc(hidden)]
+pub fn evaluate_project(
+    exe: &Path,
+    cache: &Cache,
+    written: Option<Written>,
+    request: &Request,
     mut on_trace: impl FnMut(&str),
 ) -> Result<Evaluation, EvalError> {
     let limits = EvalLimits::default();
-    let omissions = Omissions::new(request, cache.has_tree_with(&request.root));
+    let omissions = Omissions::new(request, cache.has_tree_with(&request.root), written);
     let (Ok(key), Ok(stamp)) = (serde_json::to_vec(request), platform::files::change_stamp(exe))
     else {
         return evaluate_with(exe, request, &limits, &omissions, on_trace);

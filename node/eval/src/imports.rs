@@ -35,6 +35,14 @@ pub fn pin_library(tree: &mut store::Assembly<'_>) -> std::io::Result<()> {
     tree.add(format!("{LIBRARY_SET}/{LIBRARY}"), store::Assembly::file(LIBRARY_TEXT.as_bytes()))
 }
 
+/// Returns the library as standard Jsonnet, with all its lines in their places.
+#[doc(hidden)]
+pub fn library_for_other_tools() -> String {
+    format!(
+        "local native = error 'only Assize can call this function; run `assize eval`'; {LIBRARY_TEXT}"
+    )
+}
+
 /// Maximum combined size of all imported files, in bytes.
 const TOTAL_BYTES_MAX: u64 = 64 << 20;
 

@@ -63,9 +63,13 @@ mod wire;
 mod worker;
 
 pub use answers::{OutputUse, save_answer, save_voted_answer};
+#[doc(hidden)]
+pub use cached::evaluate_project;
 pub use cached::{Derivations, evaluate_cached};
 pub use error::{EvalError, Fault, SourceLocation};
 pub use files::FileUse;
+#[doc(hidden)]
+pub use imports::library_for_other_tools;
 pub use imports::pin_library;
 pub use local::source::PackFailed;
 pub use nesting::braces_around;

@@ -13,6 +13,7 @@ use std::{
 use local::{
     document,
     ignored::{Checkout, Gap},
+    written::Written,
 };
 use protocol::glob::Glob;
 
@@ -66,12 +67,13 @@ pub(super) struct Omissions<'r> {
     request: &'r Request,
     /// `true` if the project is an unpacked archive, whose files were chosen by its author.
     is_packed: bool,
+    written: Option<Written>,
     checkout: OnceCell<Checkout>,
 }
 
 impl<'r> Omissions<'r> {
-    pub(super) fn new(request: &'r Request, is_packed: bool) -> Self {
-        Self { request, is_packed, checkout: OnceCell::new() }
+    pub(super) fn new(request: &'r Request, is_packed: bool, written: Option<Written>) -> Self {
+        Self { request, is_packed, written, checkout: OnceCell::new() }
     }
 
     pub(super) fn answer(&self, question: &str) -> Vec<u8> {
@@ -98,7 +100,9 @@ impl<'r> Omissions<'r> {
         if self.is_packed {
             return self.listed(path);
         }
-        let checkout = self.checkout.get_or_init(|| Checkout::new(&self.request.root));
+        let checkout = self
+            .checkout
+            .get_or_init(|| Checkout::new(&self.request.root).without(self.written.clone()));
         let path = self.request.host_path(path);
         let mut omitted = if path.is_dir() { checkout.omitted(&path, own)? } else { Vec::new() };
         omitted.extend(checkout.conversions(&path));
@@ -185,7 +189,7 @@ pub fn omission_hint<'s>(
     let more = if paths.len() > PATHS_SHOWN_MAX { " and more" } else { "" };
     paths.truncate(PATHS_SHOWN_MAX);
     (!paths.is_empty()).then(|| format!(
-        "the source omits `{}`{more}, which Git ignores; change `.gitignore`, or pass `includeIgnored=true` to `assize.source`",
+        "the source omits `{}`{more}, which Git ignores or Assize has written; add it to Git, change `.gitignore`, or pass `includeIgnored=true` to `assize.source`",
         paths.join("`, `")
     ))
 }

@@ -62,7 +62,7 @@ pub fn evaluate(
     limits: &EvalLimits,
     on_trace: impl FnMut(&str),
 ) -> Result<Evaluation, EvalError> {
-    evaluate_with(exe, request, limits, &Omissions::new(request, false), on_trace)
+    evaluate_with(exe, request, limits, &Omissions::new(request, false, None), on_trace)
 }
 
 pub(super) fn evaluate_with(

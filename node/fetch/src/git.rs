@@ -48,6 +48,25 @@ pub fn export(
 }
 
 impl Request {
+    /// Returns the request for a commit of the user's own checkout, whose path must be absolute.
+    #[doc(hidden)]
+    pub fn local(checkout: &Path, commit: String) -> Option<Self> {
+        let url = url::Url::from_file_path(checkout).ok()?.into();
+        Some(Self { url, revision: commit, is_foreign: false, has_foreign_submodules: false })
+    }
+
+    /// Returns the request for a submodule that the user's own checkout has on the disk.
+    fn checked_out(&self, submodule: &Entry) -> Option<Self> {
+        let url = url::Url::parse(&self.url).ok()?;
+        if url.scheme() != "file" || self.has_foreign_submodules {
+            return None;
+        }
+
+        let directory = url.to_file_path().ok()?.join(str::from_utf8(submodule.path).ok()?);
+        directory.join(".git").metadata().ok()?;
+        Self::local(&directory, submodule.id.into())
+    }
+
     /// Returns `true` if the revision always means the same files.
     pub fn is_exact(&self) -> bool {
         newest::is_commit(&self.revision)
@@ -223,6 +242,10 @@ impl Repository<'_> {
         commit: &str,
         entry: &Entry,
     ) -> Result<Option<Request>, FetchError> {
+        if let Some(local) = parent.checked_out(entry) {
+            return Ok(Some(local));
+        }
+
         let file = format!("{commit}:.gitmodules");
         let list = match self.git(&["config", "--no-includes", "--null", "--list", "--blob", &file])
         {

@@ -16,6 +16,7 @@ use store::Archive;
 
 pub use self::git::Gap;
 use self::git::Listing;
+use crate::written::Written;
 
 /// Maximum size of a `.gitignore`, in bytes.
 const RULES_BYTES_MAX: u64 = 1 << 20;
@@ -28,19 +29,28 @@ pub struct Checkout {
     /// The highest directory whose `.gitignore` is read.
     top: PathBuf,
     listing: Option<Listing>,
+    written: Option<Written>,
 }
 
 impl Checkout {
     pub fn new(root: &Path) -> Self {
         let repository = repository(root);
         match repository.and_then(|_| Listing::read(root)) {
-            None => Self { top: repository.unwrap_or(root).into(), listing: None },
+            None => Self { top: repository.unwrap_or(root).into(), listing: None, written: None },
             // A repository that ignores the whole project is not the project's own.
             listing => Self {
                 top: root.into(),
                 listing: listing.filter(|listing| !listing.is_empty() || !git::ignores(root)),
+                written: None,
             },
         }
+    }
+
+    /// Also omits what Assize has written, unless Git tracks it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without(self, written: Option<Written>) -> Self {
+        Self { written, ..self }
     }
 
     /// Returns the patterns that leave `.git` and the ignored files out of `directory`. A build file
@@ -84,6 +94,7 @@ impl Checkout {
             directory,
             exclude,
             listing: self.listing.as_ref(),
+            written: self.written.as_ref(),
             rules: Vec::new(),
             is_ignored: false,
             kept: Vec::new(),
@@ -107,6 +118,7 @@ struct Walk<'w> {
     directory: &'w Path,
     exclude: &'w [Glob],
     listing: Option<&'w Listing>,
+    written: Option<&'w Written>,
     /// The rules of each directory down to the current one.
     rules: Vec<Gitignore>,
     /// `true` if `directory` is ignored as a whole, so that no rule applies inside it.
@@ -127,6 +139,7 @@ impl Walk<'_> {
             _ if self.is_ignored => false,
             Some(listing) if listing.tracks(path) => false,
             Some(listing) if !listing.has_untracked(path) => true,
+            _ if self.written.is_some_and(|written| written.covers(path)) => true,
             // Git overlooks rules in UTF-16, which PowerShell writes.
             _ => {
                 let mut matches =
@@ -167,7 +180,8 @@ impl Walk<'_> {
     }
 }
 
-fn repository(directory: &Path) -> Option<&Path> {
+#[doc(hidden)]
+pub fn repository(directory: &Path) -> Option<&Path> {
     directory.ancestors().find(|ancestor| ancestor.join(".git").exists())
 }
 

@@ -13,3 +13,5 @@ pub mod source;
 pub mod staging;
 pub mod tree;
 pub mod verified;
+#[doc(hidden)]
+pub mod written;

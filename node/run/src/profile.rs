@@ -153,7 +153,7 @@ fn failed(path: &Path) -> impl FnOnce(io::Error) -> ProfileError {
 }
 
 /// The generations in a store.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Profile {
     home: PathBuf,
     directory: PathBuf,

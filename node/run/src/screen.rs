@@ -26,6 +26,9 @@ const RESET: &[u8] = b"\x1b[?25h\x1b[0m\x1b[?1l\x1b>\x1b[?1000;1002;1003;1006;20
 /// The local mode that shows what the user types.
 const ECHO: u32 = 0o10;
 
+/// The local mode in which a program gets whole lines.
+const CANONICAL: u32 = 0o2;
+
 /// Maximum length of a line on a terminal, in bytes.
 const LINE_BYTES_MAX: usize = 4096;
 
@@ -77,6 +80,10 @@ pub(crate) fn is_taken() -> bool {
     };
     IS_ON_ALTERNATE_SCREEN.load(Relaxed)
         || ORIGINAL.lock().is_ok_and(|original| original.as_ref().is_some_and(is_changed))
+}
+
+pub(crate) fn reads_lines(terminal: &OwnedFd) -> bool {
+    termios::get(terminal).is_ok_and(|([_, _, local], _)| local & CANONICAL != 0)
 }
 
 /// Returns a pipe with the next line from a terminal, which does not show that line.

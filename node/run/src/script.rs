@@ -54,8 +54,16 @@ const LANGUAGES: [Language; 9] = [
 ];
 
 /// Every session has these variables, so nobody has set them for one run. `_` ends a prefix.
-const AMBIENT: &str = "CI DBUS_ DISPLAY EDITOR HOME HOSTNAME LOGNAME OLDPWD PAGER PATH RUST_ SHELL SHLVL \
-    SSH_ TEMP TERM_ TMP USER VIRTUAL_ENV VISUAL XDG_";
+const AMBIENT: &str = "DBUS_ DISPLAY EDITOR HOME OLDPWD PAGER PATH RUST_ SHELL SSH_ TEMP TERM_ TMP VIRTUAL_ENV VISUAL XDG_";
+
+/// Parts of names that suggest a credential.
+const SECRET: [&str; 12] = [
+    "AUTH", "COOKIE", "CRED", "DSN", "KEY", "PASS", "PWD", "SECRET", "SESSION", "TOKEN", "URI",
+    "URL",
+];
+
+/// Maximum number of scripts that are searched for further variables, once one is needed.
+const OPENED_MAX: usize = 32;
 
 /// The withheld variables that some code asks for.
 #[derive(Default)]
@@ -81,6 +89,8 @@ pub(crate) struct Script {
     reports_lookups: OnceLock<bool>,
     /// The files that have been searched for variables.
     searched: Mutex<BTreeSet<PathBuf>>,
+    /// The first scripts that this program and its ancestors have opened.
+    opened: Mutex<BTreeSet<PathBuf>>,
 }
 
 impl Script {
@@ -97,10 +107,41 @@ impl Script {
         is_passed: impl Fn(&str) -> bool,
     ) -> Self {
         let withheld = self.withheld().iter().filter(|name| !is_passed(name)).cloned().collect();
-        Self::in_directory(directory, args, withheld)
+        Self {
+            opened: self.opened().clone().into(),
+            ..Self::in_directory(directory, args, withheld)
+        }
     }
 
-    fn withheld(&self) -> MutexGuard<'_, BTreeSet<String>> {
+    fn opened(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
+        self.opened.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the withheld variables that the scripts name, so that one question can cover them all.
+    /// A credential may belong to another target of a Makefile, and waits until it is really needed.
+    pub(crate) fn likely_variables(&self, command_line: &str) -> BTreeSet<String> {
+        let mut code = command_line.to_owned();
+        for path in self.opened().iter() {
+            let text = read_start(path);
+            code.extend(
+                String::from_utf8_lossy(&text)
+                    .lines()
+                    .filter(|line| !is_comment(line))
+                    .flat_map(|line| ["\n", line]),
+            );
+        }
+
+        let words = BTreeSet::from_iter(
+            code.split(|character: char| !character.is_ascii_alphanumeric() && character != '_'),
+        );
+        let mut likely = self.withheld().clone();
+        likely.retain(|name| {
+            words.contains(name.as_str()) && !looks_secret(name) && !is_ambient(name)
+        });
+        likely
+    }
+
+    pub(crate) fn withheld(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.withheld.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -182,7 +223,7 @@ impl Script {
     }
 
     /// Returns `true` if an argument may be code, as after `python -c`.
-    pub(crate) fn takes_as_code(&self, argument: &OsString) -> bool {
+    fn takes_as_code(&self, argument: &OsString) -> bool {
         self.language.is_some() && self.path.is_none() && !Path::new(argument).exists()
     }
 
@@ -208,18 +249,31 @@ impl Script {
 
     /// Searches a file for variables, unless it belongs to a library or has been searched before.
     pub(crate) fn in_file(&self, path: &Path) -> Variables {
-        let mut text = Vec::new();
+        if self.opened().len() < OPENED_MAX {
+            self.opened().insert(path.into());
+        }
+
         let is_library = path.iter().any(|name| name == "site-packages" || name == "node_modules");
-        if !is_library
+        let is_due = !is_library
             && self.is_searched()
             && path.is_file()
-            && self.searched.lock().is_ok_and(|mut searched| searched.insert(path.into()))
-        {
-            // The program reports a script that cannot be read.
-            let _ = File::open(path)
-                .and_then(|file| file.take(BYTES_MAX as u64).read_to_end(&mut text));
+            && self.searched.lock().is_ok_and(|mut searched| searched.insert(path.into()));
+        if !is_due {
+            return Variables::default();
         }
-        self.in_code(&text, self.path.as_deref() == Some(path))
+        self.in_code(&read_start(path), self.path.as_deref() == Some(path))
+    }
+
+    /// Searches the main script and the code in the arguments.
+    pub(crate) fn at_start(&self, args: &[OsString]) -> Variables {
+        let mut all = self.path.as_ref().map(|path| self.in_file(path)).unwrap_or_default();
+        for code in args.iter().skip(1).filter(|arg| self.takes_as_code(arg)) {
+            let found = self.in_code(code.as_encoded_bytes(), true);
+            all.named.extend(found.named);
+            all.unknown |= found.unknown;
+            all.steer_script |= found.steer_script;
+        }
+        all
     }
 
     /// Searches code for variables. `is_main` is `false` for the modules of a script.
@@ -251,6 +305,21 @@ impl Script {
             named,
         }
     }
+}
+
+/// Returns nothing for a script that cannot be read, which the program itself reports.
+fn read_start(path: &Path) -> Vec<u8> {
+    let mut text = Vec::new();
+    if path.is_file() {
+        let _ =
+            File::open(path).and_then(|file| file.take(BYTES_MAX as u64).read_to_end(&mut text));
+    }
+    text
+}
+
+pub(crate) fn looks_secret(name: &str) -> bool {
+    let name = name.to_ascii_uppercase();
+    SECRET.iter().any(|part| name.contains(part))
 }
 
 fn is_comment(line: &str) -> bool {
@@ -320,7 +389,7 @@ mod tests {
         for (command, code, expected) in [
             ("python3", "os.environ.get('DRY')", ("DRY", false, true)),
             ("python", "'DRY' in os.environ", ("DRY", true, true)),
-            ("python", "os.environ['USER'], os.getenv('UNSET'), 'DRY'", ("USER", false, false)),
+            ("python", "os.environ['HOME'], os.getenv('UNSET'), 'DRY'", ("HOME", false, false)),
             ("python", "# os.environ['DRY']\nenvironment = 1", ("", false, false)),
             ("lua", "os.getenv('APP_' .. name)", ("", true, false)),
             ("perl", "keys %ENV", ("", true, false)),
@@ -331,7 +400,7 @@ mod tests {
             ("make", "DRY := 0\nall: $(DRY)", ("", false, false)),
             ("grep", "env", ("", false, false)),
         ] {
-            let script = Script::new(&[command.into()], ["DRY", "USER"].map(Into::into).into());
+            let script = Script::new(&[command.into()], ["DRY", "HOME"].map(Into::into).into());
             script.begin(false);
             let found = script.in_code(code.as_bytes(), true);
             let named = String::from_iter(found.named);

@@ -250,6 +250,9 @@ fn perform(
             // The call may move directories, or wait while another process does.
             guest.recent = None;
         }
+        if guest.view.as_ref().is_some_and(|view| view.unit.wait_for_answer()) {
+            guest.signals.heed_stop();
+        }
         let result = body(&mut Call { guest, memory: Memory(bytes) });
         if let Some(view) = &guest.view {
             view.settle_claims();

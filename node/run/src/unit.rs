@@ -38,6 +38,9 @@ const END_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval at which the end of a run repeats `SIGKILL`, which a new child could have missed.
 const KILL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The interval at which a process checks whether the question of another one has been answered.
+const ANSWER_INTERVAL: Duration = Duration::from_millis(20);
+
 /// The ids in the table that belong to no process.
 const FREE: i64 = 0;
 const RESERVED: i64 = -1;
@@ -47,10 +50,14 @@ const RESERVED: i64 = -1;
 pub(crate) enum Fact {
     /// The result may be incomplete.
     Loss = 1,
-    /// `assize allow --all` would have avoided a refusal.
-    Grantable = 2,
+    /// The user has been told why the run is stopped.
+    Explained = 2,
     /// All processes must end.
     Stopped = 4,
+    /// The user has granted something during the run.
+    Widened = 8,
+    /// The user is asked no more.
+    Declined = 16,
 }
 
 /// A limit that a run has reached.
@@ -86,6 +93,8 @@ impl Process<'_> {
 #[derive(Debug)]
 struct Shared {
     facts: &'static AtomicI64,
+    /// The id of the process whose question is open, or [`FREE`].
+    asking: &'static AtomicI64,
     table: &'static [[AtomicI64; 3]],
     /// A pipe that closes when the last process has ended, even after its parent.
     presence_reader: OwnedFd,
@@ -105,6 +114,8 @@ pub(crate) struct Unit {
     pub(crate) claims: SharedSet,
     /// The notices that the user has got.
     pub(crate) told: SharedSet,
+    /// The access that the user has granted during the run.
+    pub(crate) answers: SharedSet,
 }
 
 pub(crate) fn own_id() -> i32 {
@@ -123,6 +134,40 @@ impl Unit {
 
     pub(crate) fn holds(&self, fact: Fact) -> bool {
         self.facts().load(SeqCst) & fact as i64 != 0
+    }
+
+    /// Waits for the questions of other processes, and then makes those processes wait.
+    pub(crate) fn open_question(&self) -> OpenQuestion {
+        let Some(Shared { asking, .. }) = self.shared.get() else { return OpenQuestion(None) };
+        while asking.compare_exchange(FREE, own_id().into(), SeqCst, SeqCst).is_err() {
+            self.wait_for_answer();
+        }
+        OpenQuestion(Some(asking))
+    }
+
+    pub(crate) fn has_open_question(&self) -> bool {
+        let Some(Shared { asking, .. }) = self.shared.get() else { return false };
+        let id = asking.load(SeqCst);
+        if id == FREE {
+            return false;
+        }
+
+        // A process can be killed in the middle of its question.
+        children::is_in_own_group(id as i32)
+            || asking.compare_exchange(id, FREE, SeqCst, SeqCst).is_err()
+    }
+
+    /// Returns `true` if it had to wait.
+    pub(crate) fn wait_for_answer(&self) -> bool {
+        let was_open = self.has_open_question();
+        while self.has_open_question() {
+            std::thread::sleep(ANSWER_INTERVAL);
+        }
+        was_open
+    }
+
+    pub(crate) fn has_forked(&self) -> bool {
+        self.shared.get().is_some()
     }
 
     fn rows(&self) -> impl Iterator<Item = Process<'_>> {
@@ -165,19 +210,26 @@ impl Unit {
         if self.shared.get().is_some() {
             return Ok(());
         }
-        let [facts, rows @ ..] = children::shared_words(1 + 3 * PROCESSES_MAX)? else {
+        let [facts, asking, rows @ ..] = children::shared_words(2 + 3 * PROCESSES_MAX)? else {
             return Err(Errno::NOMEM);
         };
         let (table, _) = rows.as_chunks();
         let [presence_reader, writer] = children::pipe()?;
         self.claims.share()?;
         self.told.share()?;
+        self.answers.share()?;
         facts.store(self.own_facts.load(SeqCst), SeqCst);
         let [id, _, memory] = &table[0];
         id.store(own_id().into(), SeqCst);
         memory.store(self.own_memory.load(SeqCst), SeqCst);
         let presence_writer = Mutex::new(Some(writer));
-        self.shared.get_or_init(|| Shared { facts, table, presence_reader, presence_writer });
+        self.shared.get_or_init(|| Shared {
+            facts,
+            asking,
+            table,
+            presence_reader,
+            presence_writer,
+        });
         Ok(())
     }
 
@@ -310,11 +362,14 @@ impl Unit {
 
     /// Waits for the other processes, after the first program has ended. Returns `false` if some stay.
     pub(crate) fn wait_for_others(&self) -> bool {
+        self.wait_for_answer();
         self.is_alone_within(END_TIMEOUT)
     }
 
     /// Ends this process's part in the run. The first process takes all others with it.
     pub(crate) fn leave(&self) {
+        // Ctrl-C may end this process in the middle of its question.
+        drop(OpenQuestion(self.shared.get().map(|shared| shared.asking)));
         if !self.is_first() {
             return self.memory().store(0, SeqCst);
         }
@@ -327,6 +382,17 @@ impl Unit {
         while !self.is_alone_within(timeout) && Instant::now() < deadline {
             self.signal_others(SIGKILL);
             timeout = KILL_INTERVAL;
+        }
+    }
+}
+
+/// Keeps the other processes of a run waiting, until it is dropped.
+pub(crate) struct OpenQuestion(Option<&'static AtomicI64>);
+
+impl Drop for OpenQuestion {
+    fn drop(&mut self) {
+        if let Some(asking) = self.0 {
+            let _ = asking.compare_exchange(own_id().into(), FREE, SeqCst, SeqCst);
         }
     }
 }

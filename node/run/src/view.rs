@@ -10,6 +10,7 @@ mod identities;
 mod links;
 pub mod notices;
 mod projects;
+pub mod questions;
 mod refusals;
 mod scratch;
 mod spellings;
@@ -50,8 +51,24 @@ const STDIO: [&str; 6] =
 /// Devices that reveal nothing.
 const DEVICES: [&str; 4] = ["/dev/null", "/dev/random", "/dev/urandom", "/dev/zero"];
 
-/// The rules of time zones, which every program may read.
-const ZONES: [&str; 2] = ["/usr/share/zoneinfo", "/etc/localtime"];
+/// The files that describe the system and not its user, which every program may read.
+const PUBLIC: [&str; 12] = [
+    "/etc/alpine-release",
+    "/etc/arch-release",
+    "/etc/debian_version",
+    "/etc/fedora-release",
+    "/etc/localtime",
+    "/etc/lsb-release",
+    "/etc/os-release",
+    "/etc/redhat-release",
+    "/etc/shells",
+    "/etc/timezone",
+    "/usr/lib/os-release",
+    "/usr/share/zoneinfo",
+];
+
+/// The same in `/proc`.
+const PUBLIC_ABOUT_MACHINE: [&str; 2] = ["/proc/cpuinfo", "/proc/version"];
 
 /// A database is corrupted by a program that sees it without the files that have these suffixes.
 const JOURNALS: [&str; 4] = ["-journal", "-shm", "-wal", ".wal"];
@@ -165,9 +182,10 @@ impl View {
         for device in STDIO.into_iter().chain(DEVICES) {
             view.spellings.add_exactly(device.as_ref());
         }
-        for (path, visited) in ZONES.iter().filter_map(|zone| trace(zone.as_ref())) {
+        for (path, visited) in PUBLIC.iter().filter_map(|path| trace(path.as_ref())) {
             view.grant(&path, visited, false);
         }
+        view.about_machine.extend(PUBLIC_ABOUT_MACHINE.map(Into::into));
         view
     }
 
@@ -331,7 +349,10 @@ impl View {
             if purpose == Use::Move {
                 self.identities.forget();
             }
-            let target = found.map_err(|error| self.refuse_path(&path, follow, purpose, error))?;
+            let target = found.or_else(|error| {
+                self.ask_or_refuse(&path, follow, purpose, error)?;
+                self.file(&path, follow, purpose)
+            })?;
             if purpose.changes()
                 && let Target::File { path, .. } = &target
             {
@@ -355,11 +376,14 @@ impl View {
     /// Resolves and checks an absolute path that is neither a stream nor in a mount.
     fn file(&self, path: &Path, follow: bool, purpose: Use) -> Result<Target> {
         let is_visible = |at: &Path| {
-            let is_known =
-                self.passages.contains(at) || self.access(at).is_some() || self.is_setting(at);
+            let is_known = self.passages.contains(at)
+                || self.access(at).is_some()
+                || self.is_setting(at)
+                || self.leads_to_answer(at);
             !self.is_hidden(at) && (is_known || self.is_free(at) || self.reclaim(at))
         };
-        let mut path = resolve(path, follow, is_visible)?;
+        let mut path = resolve(path, follow, is_visible)
+            .or_else(|error| self.granted_end(path, follow, purpose).ok_or(error))?;
         if self.access(&path).is_none() && purpose != Use::Move {
             // A symlink on the way to a granted file appears to the program as the symlink's
             // target.
@@ -389,6 +413,14 @@ impl View {
         }
     }
 
+    /// Returns the granted file to which a path leads through symlinks that the program cannot see. A
+    /// user who allows `/etc/os-release` allows its target, but scripts keep using the link.
+    fn granted_end(&self, path: &Path, follow: bool, purpose: Use) -> Option<PathBuf> {
+        let follow = follow || !purpose.changes();
+        let end = resolve(path, follow, |at| !self.is_hidden(at)).ok()?;
+        self.access(&end).map(|_| end)
+    }
+
     /// Returns the highest access that any grant gives to `path`.
     fn access(&self, path: &Path) -> Option<Level> {
         let has_no_dotfiles =
@@ -408,6 +440,7 @@ impl View {
         for at in path.ancestors() {
             found = found
                 .max(self.granted.get(at).copied())
+                .max(self.answered_level(at))
                 .max(is_module(at).then_some(Level::Read))
                 .max(
                     claims
@@ -428,7 +461,11 @@ impl View {
         let bytes = path.as_os_str().as_encoded_bytes();
         let database = JOURNALS.iter().find_map(|suffix| bytes.strip_suffix(suffix.as_bytes()))?;
         let database = paths::from_bytes(database)?;
-        self.granted.get(database).copied().filter(|_| !path.is_dir() && !database.is_dir())
+        self.granted
+            .get(database)
+            .copied()
+            .max(self.answered_level(database))
+            .filter(|_| !path.is_dir() && !database.is_dir())
     }
 
     /// Some programs find their settings by listing the directories above. If the user has asked

@@ -3,6 +3,7 @@
 pub(crate) mod building;
 pub mod compiler_recipes;
 pub(crate) mod downloading;
+pub mod editor;
 pub(crate) mod ignored_files;
 mod moved_fetches;
 pub(crate) mod outputs;

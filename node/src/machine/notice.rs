@@ -11,10 +11,7 @@ use protocol::{id::ActionId, key::AttesterKey, name::Name};
 use trust::verdict::Verdict;
 
 use super::Error;
-use crate::{
-    lag::Lag, namesake::Namesake, realise::RealiseError, set_updates::SetUpdate, setup::Setup,
-    trails::Fault,
-};
+use crate::{lag::Lag, realise::RealiseError, set_updates::SetUpdate, setup::Setup, trails::Fault};
 
 /// Something that the user should know, and that does not make an operation fail. All texts may
 /// come from other people.
@@ -38,6 +35,8 @@ pub enum Notice<'n> {
         file: &'n Path,
         cause: &'n Error,
     },
+    /// The project declares access for a command that it does not pin.
+    AccessWithoutTool(&'n Name),
     FetchingCommit {
         repository: &'n str,
         revision: &'n str,
@@ -71,8 +70,6 @@ pub enum Notice<'n> {
         names: Vec<&'n str>,
         cpu_seconds: u64,
     },
-    /// A package was executed, although this machine has built one of that name before.
-    BuiltAgain(&'n Namesake),
     Disputed {
         action: &'n ActionId,
         name: &'n Name,

@@ -7,4 +7,5 @@ pub(crate) mod locating;
 mod package_sets;
 pub(crate) mod read_outputs;
 pub mod setup;
+mod uncommitted;
 pub(crate) mod updating;

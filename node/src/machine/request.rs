@@ -30,6 +30,8 @@ pub(crate) struct Request {
     /// A further voter and mirror, for one package.
     pub(crate) author: Option<AuthorLink>,
     pub(crate) authorship: Authorship,
+    /// The revision whose files replace those of the project's checkout.
+    pub(crate) commit: Option<String>,
     /// `true` if nothing may be requested from servers or peers.
     pub(crate) offline: bool,
     pub(crate) feeds: Feeds,
@@ -90,6 +92,11 @@ impl Call {
     /// `directory` is absolute, and serves as a further mirror.
     pub fn with_mirror_copy(&self, directory: Option<PathBuf>) -> Self {
         self.with(|request| request.mirror_copy = directory)
+    }
+
+    /// `revision` names the commit whose files replace those of the project's checkout.
+    pub fn with_commit(&self, revision: Option<String>) -> Self {
+        self.with(|request| request.commit = revision)
     }
 
     /// `options` apply to the outputs that evaluations read.

@@ -53,7 +53,7 @@ struct InputRebuild<'r> {
     provenance: Provenance,
     producers: Producers,
     searched: Searched,
-    /// Actions that are unknown to all connected peers.
+    /// Actions that no peer or mirror has.
     unknown: BTreeSet<ActionId>,
     /// Number of executions that did not produce the expected archive.
     wrong: usize,
@@ -85,7 +85,7 @@ impl Rebuilder {
         subject: &Subject,
         may_begin: &(dyn Fn(&Subject) -> bool + Send + Sync),
     ) -> Result<BTreeMap<String, Source>, RebuildError> {
-        self.check_inputs(subject)?;
+        self.check_inputs(subject).await?;
         let mut rebuild = InputRebuild {
             rebuilder: self,
             provenance: Provenance::new(subject.id, &subject.known.action),
@@ -146,7 +146,10 @@ impl InputRebuild<'_> {
         }
         let retractions = Retractions::load(store, Some(&self.rebuilder.attester()))?;
         let mut found = pin!(definitions(store, self.rebuilder.node(), candidates));
-        while let Some((id, action)) = found.try_next().await? {
+        while let Some((id, mut action)) = found.try_next().await? {
+            if action.is_none() {
+                action = self.rebuilder.ask_mirrors_for(id).await?.map(|known| known.action);
+            }
             let Some(action) = action else {
                 self.unknown.insert(id);
                 continue;

@@ -41,11 +41,11 @@ pub struct Stored {
     files: Option<Texts>,
 }
 
-fn damaged(path: &Path) -> impl Fn(io::Error) -> io::Error {
+pub(super) fn damaged(path: &Path) -> impl Fn(io::Error) -> io::Error {
     |cause| Fault::Damaged { path: path.into(), cause }.into()
 }
 
-fn read_file(path: &Path) -> io::Result<Option<String>> {
+pub(super) fn read_file(path: &Path) -> io::Result<Option<String>> {
     // A checkout can have a symlink to a secret, or to a device that never answers.
     if path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return Err(damaged(path)(io::Error::other("it is not a regular file")));
@@ -115,7 +115,8 @@ impl Stored {
 
     fn read(directory: PathBuf) -> io::Result<Option<Self>> {
         let Some(top) = read_file(&directory.join(FILE))? else { return Ok(None) };
-        let tools = Tools { directory, tools: BTreeMap::new() };
+        let tools =
+            Tools { access: super::declared::read(&directory)?, directory, tools: BTreeMap::new() };
         let mut stored = Self { tools, conflicts: Conflicts::new(), top, files: None };
         let ours = stored.read_side(|sides| Some(&sides.ours))?;
         let Merged { tools, conflicts } = if stored.unmerged().is_some() {

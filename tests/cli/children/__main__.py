@@ -7,6 +7,7 @@ import unittest
 
 from commands import Commands, Interpreters, Rust  # noqa: F401
 from everyday import Everyday  # noqa: F401
+from questions import Questions  # noqa: F401
 from terminal import Terminal  # noqa: F401
 from unit import Unit  # noqa: F401
 from withheld import Withheld  # noqa: F401

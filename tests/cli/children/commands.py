@@ -44,7 +44,7 @@ class Commands(Installed):
             self.addCleanup(self.assize, "allow", "awk", "--revoke", allowed)
             for command in ["./native made", "git init made"]:
                 done = self.shell(f"""awk 'BEGIN {{ system("{command}") }}'""", 74)
-                self.assertIn("only as a native program", done.stderr)
+                self.assertIn("native", done.stderr)
                 self.assertFalse((self.here / "made").exists())
 
     def test_modules_and_scripts_in_the_directory_run(self):

@@ -21,14 +21,14 @@ class Withheld(Installed):
         for start, command in [
             ("ifndef DRY\nA=1\nendif", ""), ("DRY ?= 0", ""), ("DRY += 0", ""), ("N = RY\nA := $(D$(N))", ""),
             ("A := $(.VARIABLES)", ""),
-            ("A := $(origin DRY)", ""), ("all: DRY += 0", "echo $(DRY);"), ("", "echo $(CC);"), ("", ": $${DRY-};"),
+            ("A := $(origin DRY)", ""), ("all: DRY += 0", "echo $(DRY);"), ("", "echo $(YACC);"), ("", ": $${DRY-};"),
             ("", "n=DRY; eval : \\$$$$n;"), ("", ": $$((DRY));"), ("", "printenv DRY;"), ("", "env | grep -q DRY ||"),
             ("", "export DRY; trap : TERM; : $$DRY;"), ("", "A=$$(trap '' TERM; echo $$DRY) 2>&-;"),
         ]:
             self.makefile(f"{start}\nall:\n\t-@{command} rm -f kept; echo >made")
-            done = self.shell("touch kept; DRY=1 CC=c make", 74)
+            done = self.shell("touch kept; DRY=1 YACC=c make", 74)
             self.assertEqual(sorted(os.listdir(self.here)), ["Makefile", "kept"], done)
-            self.assertEqual(done.stderr.count("assize allow make --all"), 1, done)
+            self.assertEqual(done.stderr.count("hint: "), 1, done)
 
     def test_variables_that_a_script_does_not_need_are_no_obstacle(self):
         self.makefile("# $(DRY)\nMODE := own\nPATH := tools:$(PATH)\nunused = $(DRY)\nall:\n"
@@ -48,7 +48,7 @@ class Withheld(Installed):
         for command in ["command -v git", "which git", "type git", "[ -x /usr/bin/git ]", "git 2>&-", "env git",
                         "echo | xargs git"]:
             self.makefile(f"target:\n\t@{{ {command}; }} >$@ || true")
-            self.assertIn("only as a native program", self.shell("make", 74).stderr)
+            self.assertIn("needs the native program", self.shell("make", 74).stderr)
             self.assertFalse((self.here / "target").exists(), command)
         self.makefile("all:\n\t@command -v git no-such-command || echo absent")
         self.allow("make", "--without", "*")
@@ -58,7 +58,7 @@ class Withheld(Installed):
         self.shell("touch ../keep.mk kept")
         for start, command in [("", "[ -f ../keep.mk ] ||"), ("-include ../keep.mk", ""),
                                ("", "for a in ../*; do :; done;"), ("A := $(wildcard ../keep.mk)", ""),
-                               ("", "[ -f /etc/passwd ] ||"), ("", "[ -d /usr/lib ] ||"), ("", "ls ../keep.mk 2>&- ||"),
+                               ("", "[ -f /etc/passwd ] ||"), ("", "[ -d /usr/include ] ||"), ("", "ls ../keep.mk 2>&- ||"),
                                ("A := $(shell find ../keep.mk)", ""), ("A := $(wildcard /usr/lib/*)", "")]:
             self.makefile(f"{start}\nall:\n\t@{command} rm kept")
             self.assertIn("has no access", self.shell("make", 74).stderr)

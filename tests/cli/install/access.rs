@@ -113,7 +113,7 @@ fn other_files_cannot_be_reached() {
         ("work", "../other/named", "r../other/secret", ACCESS),
         ("work", "../other/named", "d../other/secret", ACCESS),
         ("work", "../other/named", "r$HOME/other/secret", ACCESS),
-        ("work", "../other/named", "r../other/sub/../named", ACCESS),
+        ("work", "../other/named", "r../other/sub/../named", 0),
         ("work", "../other/named", "w../other/new", 0),
         ("work", "../other/named", "r../other/new", 0),
         ("work", "../other/named", "r../other/absent", NOENT),
@@ -170,7 +170,7 @@ fn other_files_cannot_be_reached() {
     }
     shell.fails("printf rstore/key | ASSIZE_HOME=~/store x", ACCESS, "");
     shell.fails("printf mbin/assize | PATH=$PATH:~/bin x", PERM, "");
-    shell.fails("cd work; printf rlink | x", ACCESS, "other/secret`; name it in an argument");
+    shell.fails("cd work; printf rlink | x", ACCESS, "other/secret`, so the result");
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn run_that_may_have_lost_data_does_not_end_with_0() {
         shell.fails(
             "cd work; printf ../notes | x",
             if opens { INCOMPLETE } else { 0 },
-            "allow x --all",
+            "allow x --read",
         );
         shell.fails(
             "mkdir other; touch other/a; cd work; printf ../other/a | x",
@@ -94,7 +94,8 @@ fn arguments_grant_what_they_plainly_name() {
         ("app/src", "../../other/link", "w../../other/link", PERM),
         ("other", "../.linked", "o../.linked", 0),
         ("app", "/proc/mounts", "r/proc/mounts", 0),
-        ("app", "/proc/mounts", "r/proc/cpuinfo", ACCESS),
+        ("app", "/proc/mounts", "r/proc/meminfo", ACCESS),
+        ("app", "", "r/proc/cpuinfo", 0),
         ("app", "/proc", "r/proc/self/cmdline", ACCESS),
         ("app", "/proc", "r/proc/net/../cmdline", ACCESS),
     ] {

@@ -170,7 +170,10 @@ fn package_that_needs_files_above_it_is_set_up_from_there() {
             .0
             .write("LICENSE", "")
             .script(&format!("git init -q; cd examples/filter; {prepare}"));
-        let hint = format!("assize init {}`", project.0.project().display());
+        let hint = format!(
+            "assize init {} --subdirectory examples/filter`",
+            project.0.project().display()
+        );
         project.0.fails(&["init", "examples/filter"], 1, &[named, &hint]);
         assert_has(&project.init(), &["directory: 'examples/filter'"]);
         project.0.ok(["build", "--dry-run"]);
@@ -183,4 +186,44 @@ fn failed_plan_is_admitted() {
     project.package(".", "app", "lib", &format!("{CDYLIB}[dependencies]\nsdk.path = 'sdk'"));
     project.sdk("dependencies", "wit-bindgen").0.script("cargo generate-lockfile; rm -r sign");
     assert_has(&project.init(), &["judged by its direct dependencies alone", "as a guess"]);
+}
+
+#[test]
+fn hint_keeps_the_chosen_package_beside_a_workspace() {
+    let project = Project::new();
+    project.package("tool", "tool", "main", "").package("web", "web", "lib", CDYLIB);
+    project
+        .0
+        .write("Cargo.toml", "[workspace]\nmembers = ['tool']\nexclude = ['web']")
+        .write("LICENSE", "");
+    project.0.script("git init -q; ln -s ../LICENSE web; cargo generate-lockfile --offline");
+
+    for chosen in ["web", "tool"] {
+        let said = project.0.run(["init", chosen]).err;
+        let hint = said.split('`').find(|part| part.starts_with("assize init")).unwrap();
+        let text = project.0.script(&format!(
+            "{hint}; assize build --dry-run; cat build.jsonnet; rm build.jsonnet assize.lock"
+        ));
+        assert_has(&text, &[&format!("packages: ['{chosen}']")]);
+    }
+}
+
+#[test]
+fn script_that_is_not_followed_is_named() {
+    let project = Project::new();
+    project.package(
+        ".",
+        "web",
+        "lib",
+        &format!("{CDYLIB}\n[dependencies]\nwasm-bindgen.path = 'bindgen'"),
+    );
+    project
+        .0
+        .write("bindgen/Cargo.toml", "[package]\nname = 'wasm-bindgen'\nversion = '0.2.100'")
+        .write("bindgen/src/lib.rs", "");
+    project
+        .0
+        .write("tools/site.sh", "wasm-bindgen a.wasm --target web")
+        .write("justfile", "wasm-pack build -t $host");
+    assert_has(&project.0.run(["init"]).err, &["warning: `tools/site.sh`", "warning: `justfile`"]);
 }

@@ -81,7 +81,8 @@ fn other_file_is_explained_by_section_and_function() {
 #[test]
 fn committed_file_must_be_built_and_not_copied() {
     let sandbox = Sandbox::warm(ASSIZE);
-    build_modules(&sandbox).script("rm .gitignore; assize verify pkg/a.wasm");
+    build_modules(&sandbox)
+        .script("rm .gitignore; git init -q; git add .; assize verify pkg/a.wasm");
     sandbox.script(
         "sed -i \"s/stage0.wat/stage0.files/; s|'/in/src/%s.wat'|'copy', '/in/src/pkg/%s.wasm'|\" build.jsonnet; assize build",
     );

@@ -82,7 +82,7 @@ fn module_may_be_compressed_or_only_a_hash() {
     );
     assert_eq!(sandbox.json(&["verify", "pkg/b.wasm.gz"])["expectedSha256"], sum);
     assert!(sandbox.run(["verify", "pkg/a.wasm.gz"]).out.contains("i32.const 42"));
-    sandbox.fails(&["verify", "pkg/cut.gz"], 102, &["cannot be unpacked"]);
+    sandbox.fails(&["verify", "pkg/cut.gz"], 1, &["cannot check", "cannot be unpacked"]);
 }
 
 fn inputs(result: &Value) -> Vec<String> {
@@ -191,4 +191,52 @@ fn source_without_build_file_shows_the_derived_one_and_stays_unchanged() {
         &["derived", "rust.modules({", "Cargo.lock"],
     );
     assert_eq!(sandbox.script("ls -A"), "Cargo.toml\na.wasm\nsrc\n");
+}
+
+#[test]
+fn project_that_cannot_be_checked_gets_one_sentence_and_a_hint() {
+    let esbuild = r#"{ "scripts": { "build": "esbuild a.js --outfile=dist/a.js" } }"#;
+    let old = r#"{ "lockfileVersion": 3, "packages": { "node_modules/esbuild": { "version": "0.1.0" } } }"#;
+    for (manifest, lock_file, lock, cause) in [
+        (r#"{ "scripts": { "build": "rollup -c" } }"#, "package-lock.json", old, "`rollup`"),
+        (esbuild, "pnpm-lock.yaml", "", "`pnpm-lock.yaml`"),
+        (esbuild, "package-lock.json", "{\n=======\n}", "line 2 of `package-lock.json`"),
+        (esbuild, "package-lock.json", r#"{ "lockfileVersion": 1 }"#, "version 1"),
+        ("{ \"scripts\": ", "package-lock.json", old, "`package.json`"),
+        (esbuild, "package-lock.json", old, "esbuild 0.1.0"),
+    ] {
+        let sandbox = Sandbox::warm(ASSIZE);
+        sandbox.write("package.json", manifest).write(lock_file, lock).write("dist/a.js", "");
+        let said = sandbox.run(["-q", "verify", "dist", ".", "--offline"]);
+
+        let [error, hint] = Vec::from_iter(said.err.lines())[..] else { panic!("{said:?}") };
+        assert!(
+            error.starts_with("error: cannot check `dist`: ") && error.contains(cause),
+            "{error}"
+        );
+        assert!(
+            said.code == 3 && hint.starts_with("hint: ") && !error.contains("libsonnet"),
+            "{said:?}"
+        );
+        // A field that the hint asks for needs a build file to go into.
+        assert_eq!(sandbox.run(["init"]).code == 0, hint.contains("`hashes"), "{hint}");
+    }
+}
+
+#[test]
+fn hint_fits_the_kind_of_difference() {
+    let sandbox = Sandbox::warm(ASSIZE);
+    sandbox.write(
+        "build.jsonnet",
+        "(import '@packages').tools.write({ name: 'a', file: 'a.js', text: '// 2001' })",
+    );
+    sandbox.ok(["add", "packages", "builtin"]);
+
+    sandbox.write("../dist/a.js", "// 2026").fails(&["verify", "../dist"], 102, &["clock"]);
+    sandbox.write("../dist/a.js", "// 2001\nsteal()").fails(
+        &["verify", "../dist"],
+        102,
+        &["has rebuilt"],
+    );
+    sandbox.write("../a.js.br", "packed").fails(&["verify", "../a.js.br"], 1, &["cannot check"]);
 }

@@ -104,7 +104,7 @@ fn failure_and_deadline_keep_the_other_votes() {
 }
 
 /// Returns the `run` steps of a workflow as one script each.
-fn steps(workflow: &str) -> Vec<String> {
+pub(super) fn steps(workflow: &str) -> Vec<String> {
     let script = |rest: &str| {
         let (first, later) = rest.split_once('\n').unwrap();
         let block = later.lines().take_while(|line| line.starts_with("          "));

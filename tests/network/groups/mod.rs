@@ -24,6 +24,7 @@ mod authors;
 mod branches;
 mod builders;
 pub(crate) mod club;
+mod commits;
 mod evaluation;
 mod long_feeds;
 mod nodes;

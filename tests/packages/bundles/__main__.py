@@ -362,6 +362,19 @@ class Refusals(Project):
         self.build(f"hashes: {{ 'supports-color@7.2.0': '{strong}' }}")
         self.assertEqual(self.result(), expected)
 
+    def test_dependency_that_cannot_be_had_is_no_difference(self):
+        self.create({"build": ESBUILD})
+        lock = json.loads((self.project / "package-lock.json").read_text())
+        used = lock["packages"]["node_modules/supports-color"]
+        # The registry has other bytes under this name, and must not be asked for a fork.
+        for change, cause in [({"integrity": "sha512-" + "A" * 86 + "=="}, "not what the source has locked"),
+                              ({"resolved": "http://127.0.0.1:1/fork/tarball/v1"}, "127.0.0.1")]:
+            used |= change
+            self.write({"package-lock.json": json.dumps(lock), "dist/index.js": "1"})
+            said = run(ASSIZE, "-q", "verify", "dist", ".", cwd=self.project, env=self.env, code=1)
+            self.assertRegex(said, f"error: cannot check(.|\n)*{cause}")
+        self.assertNotIn("npm:supports-color", said)
+
     def test_other_lock_files_are_named(self):
         self.create({"build": ESBUILD})
         (self.project / "package-lock.json").unlink()

@@ -72,6 +72,21 @@ fn quorum(Standing { document, trust, .. }: &Standing) -> Result<Option<Conditio
         )
     };
     if !trust.policy().has_quorum(voters) {
+        let mut dropped = Vec::from_iter(voters.ineligible().keys());
+        dropped.retain(|name| {
+            let [own, listed] = [trust.roster(), document.members()]
+                .map(|roster| roster.get(name).map(|builder| builder.expired(attest::now())));
+            own == Some(true) && listed == Some(false)
+        });
+        if !dropped.is_empty() {
+            let fact = format!(
+                "you have stopped counting {}, so no quorum is possible",
+                output::list(dropped)
+            );
+            let remedy = "ask the group's admins to replace them, or count one again with `assize trust add NAME KEY --replace`";
+            return Ok(Some(Condition::new(Kind::NoQuorum, fact, remedy)));
+        }
+
         let fact =
             "the group has no quorum: too few members have signed recently, so nothing is accepted";
         return Ok(Some(Condition::new(Kind::NoQuorum, fact, remedy(trust.policy()))));

@@ -37,6 +37,7 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
     };
     let what = format!("cannot {verb} `{}`: {}", failed.name, failed.error);
     let mut error = CliError::new(code, what).caused_by(failed.error.source());
+    error.message = crate::program::in_plain_words(&error.message);
     match &failed.error {
         RealiseError::Fetch(fetch) => {
             error.hint = fetch.hint();
@@ -49,9 +50,10 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
             | BuildError::TimedOut { tail, .. }
             | BuildError::Crashed { tail, .. } = build
             {
-                error.details.extend(
-                    tail.lines().map(|line| line.chars().take(LOG_LINE_CHARS_MAX).collect()),
-                );
+                error.details.extend(tail.lines().map(|line| {
+                    failed_phase(line, tail)
+                        .unwrap_or_else(|| line.chars().take(LOG_LINE_CHARS_MAX).collect())
+                }));
             }
             error.hint = Some(match build {
                 BuildError::Failed { tail, kept, .. } if let Some(cure) = cure(tail) => {
@@ -82,6 +84,19 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
         _ => {}
     }
     error
+}
+
+/// Replaces the shell's report on the default command of a phase, which the user has never written.
+fn failed_phase(line: &str, log: &str) -> Option<String> {
+    let (phase, report) = line.split_once(": line ")?;
+    let (_, command) = report.split_once(": /in/phase ")?;
+    let tool = match command.split(' ').next()? {
+        "configure" => "configuring the project",
+        "finish" => "checking the installed files",
+        _ if log.contains("make: *** ") => "make",
+        _ => "the project's build system",
+    };
+    Some(format!("{phase}: {tool} has failed"))
 }
 
 pub(super) fn not_deterministic(action: &protocol::id::ActionId) -> String {

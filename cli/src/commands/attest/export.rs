@@ -105,7 +105,8 @@ impl Export {
         if !self.attesters.is_empty() {
             call.require_whole_feeds(&store)?;
         }
-        let count = file::write(&self.output, |file| export_feeds(&store, &keys, self.from, file))?;
+        let count = context
+            .write_file(&self.output, |file| export_feeds(&store, &keys, self.from, file))?;
         self.report(context, count)
     }
 
@@ -121,7 +122,9 @@ impl Export {
             return Err(CliError::new(Code::NotFound, what)
                 .hint("run `assize build --share` to share the package and sign the build"));
         }
-        file::write(&self.output, |file| Ok(file.write_all(&node::evidence::encode(&items))?))?;
+        context.write_file(&self.output, |file| {
+            Ok(file.write_all(&node::evidence::encode(&items))?)
+        })?;
         context
             .tell("note: without whole feeds, the file does not prove that no vote was withdrawn");
         self.report(context, items.len() as u64)
@@ -169,7 +172,7 @@ impl Export {
         plain: fn(&Envelope) -> Value,
     ) -> Result<(), CliError> {
         let form = if self.sigstore { Envelope::bundle } else { plain };
-        file::write(&self.output, |file| {
+        context.write_file(&self.output, |file| {
             Ok(envelopes.iter().try_for_each(|envelope| writeln!(file, "{}", form(envelope)))?)
         })?;
         for key in envelopes.iter().map(Envelope::signer) {

@@ -1,11 +1,14 @@
 //! `assize attest verify`: checks the signatures in a file.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 use protocol::{
     evidence::{self, Evidence, UnverifiedEvidence},
     key::AttesterKey,
-    statement::Signed,
+    statement::{Body, Signed},
 };
 use report::{
     exit::CliError,
@@ -31,8 +34,8 @@ pub(crate) struct Verify {
 #[derive(Default)]
 struct KeyItems {
     statements: Vec<Signed>,
-    /// The descriptions of all other items.
-    proofs: Vec<String>,
+    /// All other items.
+    proofs: Vec<Evidence>,
 }
 
 impl Verify {
@@ -51,9 +54,9 @@ impl Verify {
                 .and_then(UnverifiedEvidence::verify)
                 .map_err(|error| evidence_error(&self.file, &error))?;
             let KeyItems { statements, proofs } = found.entry(item.attester()).or_default();
-            proofs.extend(describe_proof(&item));
-            if let Evidence::Statement(signed) = item {
-                statements.push(signed);
+            match item {
+                Evidence::Statement(signed) => statements.push(signed),
+                other => proofs.push(other),
             }
         }
         tell_skipped(context, skipped);
@@ -63,6 +66,7 @@ impl Verify {
                 .map(|(key, KeyItems { statements, proofs })| {
                     let entries: Vec<_> = statements.iter().map(to_json).collect();
                     let count = entries.len();
+                    let proofs = Vec::from_iter(proofs.iter().filter_map(describe_proof));
                     json!({ "key": key, "statements": count, "entries": entries, "proofs": proofs })
                 })
                 .collect();
@@ -75,11 +79,35 @@ impl Verify {
                 output::say(&format!("  {}", describe_entry(signed)))?;
             }
             for proof in proofs {
-                output::say(&format!("  {} {proof}", Style::Busy.paint("!")))?;
+                // Every feed has a signed head, so that is no warning.
+                let mark = if matches!(proof, Evidence::Head(_)) {
+                    String::new()
+                } else {
+                    Style::Busy.paint("! ")
+                };
+                output::say(&format!("  {mark}{}", describe_proof(proof).unwrap_or_default()))?;
             }
         }
-        Ok(())
+        print_disagreements(found.values().flat_map(|items| &items.statements))
     }
+}
+
+fn print_disagreements<'s>(statements: impl Iterator<Item = &'s Signed>) -> Result<(), CliError> {
+    let mut results = BTreeMap::<_, BTreeSet<_>>::new();
+    for signed in statements {
+        if let Body::Built(built) = &signed.statement().body {
+            results.entry(built.action).or_default().insert(&built.outputs);
+        }
+    }
+
+    for (action, outputs) in results.iter().filter(|(_, outputs)| outputs.len() > 1) {
+        let count = if outputs.len() == 2 { "two".into() } else { outputs.len().to_string() };
+        output::say(&format!(
+            "{} {count} results for one action, {action}",
+            Style::Error.paint("✘")
+        ))?;
+    }
+    Ok(())
 }
 
 /// Describes a proof against a key. Returns `None` for statements.

@@ -12,7 +12,7 @@ use report::{
     comparison::{Pair, download},
     disputes::list_attesters,
     exit::{CliError, Code},
-    file, namesakes,
+    namesakes,
     output::{self, Line},
 };
 use serde_json::json;
@@ -97,7 +97,7 @@ impl Diff {
         if let Some(file) = &self.html {
             let body = page::side_by_side(&left, &right, &difference.rows());
             let page = page::standalone(&format!("Differences: {action}"), &body).into_string();
-            file::write(file, |to| Ok(to.write_all(page.as_bytes())?))?;
+            context.write_file(file, |to| Ok(to.write_all(page.as_bytes())?))?;
         } else if context.json {
             let data = json!({ "action": action.to_string(), "output": pair.output, "difference": difference });
             output::json("difference", &data)?;

@@ -10,7 +10,6 @@ use protocol::{evidence::Evidence, statement::Body};
 use report::{
     disputes::equivocation,
     exit::CliError,
-    file,
     output::{self, Line},
     statements::describe_entry,
 };
@@ -47,7 +46,7 @@ impl Report {
         } else {
             html(&found, &describe_equivocations(&store, &found, &items)?, &evidence)
         };
-        file::write(&self.output, |to| Ok(to.write_all(report.as_bytes())?))
+        context.write_file(&self.output, |to| Ok(to.write_all(report.as_bytes())?))
     }
 }
 

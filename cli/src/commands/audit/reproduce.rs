@@ -17,7 +17,6 @@ use protocol::{id::ActionId, name::Name, trace::Trace};
 use report::{
     disputes::describe_result,
     exit::{CliError, Code},
-    file,
     output::{self, Style},
     packages,
     rebuild::rebuild_error,
@@ -97,7 +96,7 @@ impl Reproduce {
         let comparisons = self.compare_traces(&tracer, &traces)?;
         if let Some(to) = &self.output {
             let items = node::evidence::collect(&store, [action], [])?;
-            file::write(to, |file| Ok(file.write_all(&node::evidence::encode(&items))?))?;
+            context.write_file(to, |file| Ok(file.write_all(&node::evidence::encode(&items))?))?;
         }
         let attesters = dispute.compare_claims(result.as_ref());
         let not_counted = not_counted(&dispute, &attesters);
@@ -132,7 +131,7 @@ impl Reproduce {
         tracer.context.tell("executing the action again to record a trace");
         let (own, _) = tracer.trace(None)?;
         if let Some(to) = &self.record {
-            file::write(to, |file| Ok(file.write_all(&own.to_bytes())?))?;
+            tracer.context.write_file(to, |file| Ok(file.write_all(&own.to_bytes())?))?;
         }
         traces.iter().map(|(path, trace)| tracer.compare(path, &own, trace)).collect()
     }

@@ -19,7 +19,7 @@ use report::{
 use super::{
     draft::{self, Draft, Node},
     warn_of_exposed_admin,
-    workflow::Workflow,
+    workflow::{Workflow, installer},
 };
 use crate::{
     commands::{join, push::Push},
@@ -43,7 +43,7 @@ const KEY_FILE: &str = "ci.key";
 /// Votes count for 30 days after a member's last signature. Prints the link, and what each member does
 /// next.
 ///
-/// Without `--mirror` or `--node`, the link leads to this machine's node.
+/// Without `--push`, `--ci` or `--node`, the link leads to this machine's node.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize group start club --as alice --packages . --mirror https://example.org --push www --yes"))]
 #[command(mut_arg("name", |arg| arg.help("Name of the group")), mut_arg("remove", |arg| arg.hide(true)), mut_arg("delay", |arg| arg.hide(true)), mut_arg("admin", |arg| arg.hide(true)))]
@@ -83,7 +83,7 @@ impl Start {
         let job = self
             .ci
             .as_ref()
-            .map(|directory| self.installer().map(|install| (directory, install)))
+            .map(|directory| installer(self.install.clone()).map(|install| (directory, install)))
             .transpose()?;
         self.draft.fresh.get_or_insert(FRESH);
         if let Some((directory, _)) = &job {
@@ -131,21 +131,7 @@ impl Start {
         Ok(())
     }
 
-    /// Returns the shell command with which the job installs Assize.
-    fn installer(&self) -> Result<String, CliError> {
-        let released = node::fetch::release::PUBLIC.filter(|url| !url.is_empty());
-        let released =
-            released.map(|url| format!("curl -fsSL {} | sh", quote(&format!("{url}/install.sh"))));
-        self.install.clone().or(released).ok_or_else(|| {
-            CliError::new(
-                Code::Usage,
-                "this Assize is not from a release, so the job cannot download it",
-            )
-            .hint("add `--install COMMAND`, such as `cargo install --locked --debug --git URL cli`")
-        })
-    }
-
-    /// Asks for the missing options. Returns the destination, if the group has a mirror.
+    /// Asks for the missing options. Returns the destination, if this machine writes a mirror.
     fn complete(&mut self, asks: bool) -> Result<Option<PathBuf>, CliError> {
         let draft = &mut self.draft;
         if !draft.admin.is_empty() {
@@ -191,14 +177,22 @@ impl Start {
                 .map(Into::into)
                 .collect();
         }
-        if draft.mirror.is_empty() && draft.node.iter().all(|node| node.address().is_some()) {
-            draft.node.push(Node::Own);
-        }
         let place = self.push.clone().or(self.ci.clone());
-        if draft.name.is_none() || place.is_none() != draft.mirror.is_empty() {
-            let lack = "a group needs a name, and a mirror needs its URL (`--mirror`) and the place of its files (`--push`)";
-            return Err(CliError::new(Code::Usage, lack)
-                .hint("run `assize group start NAME --as YOU`, with both options or neither"));
+        if draft.name.is_none() {
+            return Err(CliError::new(Code::Usage, "the group needs a name")
+                .hint("run `assize group start NAME --as YOU`"));
+        }
+        if place.is_some() && draft.mirror.is_empty() {
+            return Err(CliError::new(
+                Code::Usage,
+                "the pushed files need an address at which others read them",
+            )
+            .hint("add `--mirror URL`"));
+        }
+
+        // Another member's mirror does not have the document yet, so a node must supply it.
+        if place.is_none() && draft.node.iter().all(|node| node.address().is_some()) {
+            draft.node.push(Node::Own);
         }
         Ok(place)
     }

@@ -1,12 +1,17 @@
 //! `assize group workflow`: prints a CI job that builds for a group.
 
 use clap::ValueEnum as _;
-use node::machine::MemberError;
+use node::{machine::MemberError, shell::quote};
 use protocol::name::Name;
-use report::{exit::CliError, output};
+use report::{
+    exit::{CliError, Code},
+    output,
+};
 use serde_json::json;
 
 use crate::{commands::push::Archives, context::Context};
+
+const INSTALL_FROM_FORK: &str = "cargo install --locked --debug --path cli";
 
 /// The step that makes the compilers, unless a mirror has them.
 const COMPILERS: &str = r#"
@@ -33,13 +38,14 @@ pub(crate) struct Workflow {
     #[arg(long = "as", value_name = "NAME")]
     member: Option<Name>,
 
-    /// Shell command that installs Assize; the default suits a fork of Assize
-    #[arg(
-        long,
-        value_name = "COMMAND",
-        default_value = "cargo install --locked --debug --path cli"
-    )]
-    install: String,
+    /// Build this package of the repository at every commit, instead of the group's set each night
+    #[arg(long, value_name = "PACKAGE", conflicts_with = "compilers")]
+    commits: Option<String>,
+
+    /// Shell command that installs Assize [default: with `--commits`, the installer of this
+    /// release; otherwise, one that suits a fork of Assize]
+    #[arg(long, value_name = "COMMAND")]
+    install: Option<String>,
 
     /// Archives to push; at least one member must push the outputs
     #[arg(long, value_enum, value_name = "KIND", default_value_t = Archives::Outputs)]
@@ -58,7 +64,8 @@ impl Workflow {
     pub(super) fn standalone(member: Name, install: String) -> Self {
         Self {
             member: Some(member),
-            install,
+            commits: None,
+            install: Some(install),
             archives: Archives::Outputs,
             compilers: false,
             is_standalone: true,
@@ -94,6 +101,12 @@ impl Workflow {
         };
         let archives = self.archives.to_possible_value().unwrap_or_default();
         let sparse = if self.is_standalone { "\n          sparse-checkout: .github" } else { "" };
+        let (template, install) = if self.commits.is_some() {
+            (include_str!("commits.yml"), installer(self.install)?)
+        } else {
+            (include_str!("workflow.yml"), self.install.unwrap_or(INSTALL_FROM_FORK.into()))
+        };
+
         let values = [
             ("@condition@", condition),
             ("@compilers@", if self.compilers { COMPILERS } else { "" }),
@@ -101,11 +114,26 @@ impl Workflow {
             ("@archives@", archives.get_name()),
             // A JSON string is valid YAML.
             ("@member@", &json!(member).to_string()),
-            ("@install@", &json!(self.install).to_string()),
+            ("@package@", &json!(self.commits).to_string()),
+            ("@install@", &json!(install).to_string()),
             ("@link@", &json!(link).to_string()),
         ];
-        Ok(fill(include_str!("workflow.yml"), &values))
+        Ok(fill(template, &values))
     }
+}
+
+/// Returns the shell command with which a job installs Assize, if its repository is no fork of Assize.
+pub(super) fn installer(typed: Option<String>) -> Result<String, CliError> {
+    let released = node::fetch::release::PUBLIC.filter(|url| !url.is_empty());
+    let released =
+        released.map(|url| format!("curl -fsSL {} | sh", quote(&format!("{url}/install.sh"))));
+    typed.or(released).ok_or_else(|| {
+        CliError::new(
+            Code::Usage,
+            "this Assize is not from a release, so the job cannot download it",
+        )
+        .hint("add `--install COMMAND`, such as `cargo install --locked --debug --git URL cli`")
+    })
 }
 
 /// Replaces each marker in a template by its value. A marker inside a value stays.

@@ -45,6 +45,7 @@ pub(super) fn revoke(
             bytes.extend(&feed[evidence::MAGIC.len()..]);
         }
         file::write_private(path, &bytes)?;
+        context.machine.written().note(path);
         context.tell(&format!(
             "wrote `{}`; keep it safe, because {attester} no longer counts for anyone who imports it",
             path.display()

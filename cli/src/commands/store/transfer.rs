@@ -25,7 +25,8 @@ pub(super) fn export(
     let failed = |error: store::ExportError| {
         CliError::from_error(Code::Failed, &error).hint("run `assize store ls` to list the outputs")
     };
-    let exported = file::write(to, |file| store.export(nars, actions, file).map_err(failed))?;
+    let exported =
+        context.write_file(to, |file| store.export(nars, actions, file).map_err(failed))?;
     // If the archives were exported to stdout, do not print anything else there.
     if context.json && !file::is_standard(to) {
         let data = serde_json::json!({ "nars": exported.nars, "actions": exported.actions, "bytes": exported.nar_bytes });

@@ -8,9 +8,8 @@ use std::{
 use difference::Difference;
 use node::{
     eval::BUILD_FILE,
-    fetch::FetchError,
     machine::{
-        Call, Error, ProjectError,
+        Call,
         release::verifying::{
             self, Built, Check, Checked, Counterpart, Entry, Form, Source, Subject,
         },
@@ -26,6 +25,7 @@ use report::{
 use serde_json::json;
 use store::Assembly;
 
+use super::answers::{cannot_check, differs};
 use crate::context::Context;
 
 #[derive(clap::Args, Debug, Default, PartialEq)]
@@ -61,7 +61,7 @@ impl FileArgs {
     ) -> Result<ExitCode, CliError> {
         let mut subject =
             Subject::read(path).map_err(|error| CliError::unreadable(path, &error))?;
-        subject.unpack(call, path)?;
+        subject.unpack(call, path).map_err(|error| cannot_check(path, error, context.json))?;
         let check = Check {
             path,
             subject: &subject,
@@ -70,7 +70,8 @@ impl FileArgs {
             attribute: self.attribute.as_deref(),
             reads_private_git: self.private_git,
         };
-        let checked = verifying::check(call, &check).map_err(explain)?;
+        let checked = verifying::check(call, &check)
+            .map_err(|error| cannot_check(path, error, context.json))?;
         let counterpart = &checked.built.counterpart;
         let difference = if counterpart.is_equal() { None } else { compare(counterpart)? };
         print(context, &check, &checked, difference.as_ref())?;
@@ -83,19 +84,7 @@ impl FileArgs {
         if counterpart.is_equal() {
             return Ok(ExitCode::SUCCESS);
         }
-        let message = match counterpart.found {
-            Form::Digest(_) => "the source gives no file with this SHA-256".into(),
-            _ => format!("`{}` differs from what its source gives", path.display()),
-        };
-        let hint = match &counterpart.expected {
-            Form::File(content) if !content.contains(&0) => {
-                "check the commit, and that the author has rebuilt the file for it"
-            }
-            _ => {
-                "check the commit; a module must have been built with Assize, because native compilers give other bytes"
-            }
-        };
-        Err(CliError::new(Code::HashMismatch, message).hint(hint))
+        Err(differs(path, counterpart))
     }
 
     fn source(&self, file: &Path) -> Result<Source, CliError> {
@@ -133,23 +122,6 @@ impl FileArgs {
             _ => Ok(Source::Directory(text.into())),
         }
     }
-}
-
-/// Replaces the hints that are meant for the author of a project.
-fn explain(error: Error) -> CliError {
-    let hint = match &error {
-        Error::Project(ProjectError::Unreadable { .. } | ProjectError::OutsideRoot { .. }) => {
-            "the source needs a `build.jsonnet`, or a project that `assize init` knows; if that is not at its top, add `--subdirectory DIR`"
-        }
-        Error::Fetch(cause)
-            if let FetchError::NotUrl { .. } | FetchError::Status { status: 401..=404, .. } =
-                **cause =>
-        {
-            "a foreign source may name only public repositories; if you trust this one, add `--private-git`"
-        }
-        _ => return error.into(),
-    };
-    CliError::from(error).hint(hint)
 }
 
 /// Returns `None` if only the hash of the subject is known.

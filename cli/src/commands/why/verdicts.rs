@@ -24,7 +24,7 @@ use report::{
     output::{self, Line},
     packages, provenance,
     standings::{self, BuilderStanding},
-    verdict::{exit_code, explain, mark, next_step},
+    verdict::{exit_code, explain, mark, next_step, uncommitted},
 };
 use serde_json::{Value, json};
 use store::Store;
@@ -99,9 +99,41 @@ impl Explainer<'_> {
                 )?
             }
         };
+        self.advise(package, deciding, namesake, lists_steps)?;
+        Ok(if package.status() == Status::Disputed { Code::Disputed.into() } else { code })
+    }
+
+    /// Prints the hint that ends an explanation.
+    fn advise(
+        &self,
+        package: &JudgedPackage,
+        deciding: &Step,
+        namesake: Option<Namesake>,
+        lists_steps: bool,
+    ) -> Result<(), CliError> {
+        let Self { context, call, .. } = *self;
+        let lacks_votes =
+            matches!(package.status(), Status::Pending | Status::Untrusted | Status::BuiltHere)
+                && !needs_own_vote(&deciding.verdict);
+        if lacks_votes
+            && let Some(note) =
+                uncommitted(&call.uncommitted_inputs(&package.directory, &package.evaluation))
+        {
+            context.tell(&note);
+            context.tell(&output::hint(&context.hints.complete(
+                "run `assize why --commit` to see the votes for the commit as it is in Git",
+            )));
+            return Ok(());
+        }
+
         match namesake {
             _ if context.json => {}
-            _ if package.status().is_contested() => self.hint(AUDIT_HINT),
+            // The warning about the installed program has named the cure.
+            _ if package.is_overruled() => {}
+            _ if deciding.is_contested() && self.store.realisation(&deciding.action)?.is_some() => {
+                self.hint("this machine has built it too; run `assize audit show` to see who is wrong, and `assize audit diff` to see what differs")
+            }
+_ if package.status().is_contested() => self.hint(AUDIT_HINT),
             Some(found) if namesakes::is_long(&found) => {
                 self.hint("run `assize audit diff` to see all differences")
             }
@@ -110,7 +142,7 @@ impl Explainer<'_> {
             _ if lists_steps => {}
             _ => self.print_next_step(&deciding.action, &deciding.verdict)?,
         }
-        Ok(if package.status() == Status::Disputed { Code::Disputed.into() } else { code })
+        Ok(())
     }
 
     /// Prints the opening, and then the policy and the votes.

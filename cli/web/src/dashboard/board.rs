@@ -42,6 +42,7 @@ pub(super) struct Board {
     /// The disagreements, most serious first.
     pub(super) disputes: Vec<Finding>,
     pub(super) standings: Standings,
+    pub(super) last_signatures: std::collections::BTreeMap<protocol::name::Name, Option<u64>>,
     /// `true` while the store has only those statements of the group that the programs need.
     pub(super) is_partial: bool,
 }
@@ -84,8 +85,13 @@ impl Board {
         let equivocations = equivocations(&judgement, store)?;
         let group = call.machine.group()?;
         let is_partial = summaries::has_excerpts(call, store)?;
+        let last_signatures = standings
+            .keys()
+            .map(|name| (name.clone(), standings::last_signature(&judgement, store, name)))
+            .collect();
         Ok(Self {
             judgement,
+            last_signatures,
             group,
             programs,
             steps,

@@ -198,6 +198,10 @@ pub(super) fn ignores(directory: &Path) -> bool {
 
 /// Runs Git in `directory`. Returns `None` if it is missing or fails.
 fn git(directory: &Path, args: &[&str]) -> Option<Output> {
+    command(directory, args).output().ok().filter(|output| output.status.success())
+}
+
+fn command(directory: &Path, args: &[&str]) -> Command {
     let mut git = Command::new("git");
     // A foreign repository could name any command as its monitor. Without one, listing is safe
     // even if another user owns the files, as in a container.
@@ -210,11 +214,35 @@ fn git(directory: &Path, args: &[&str]) -> Option<Output> {
     for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
         git.env_remove(name);
     }
-    git.env("GIT_NO_LAZY_FETCH", "1")
-        .current_dir(directory)
-        .output()
-        .ok()
-        .filter(|output| output.status.success())
+    git.env("GIT_NO_LAZY_FETCH", "1").current_dir(directory);
+    git
+}
+
+/// Returns the hash of the commit that a revision such as `HEAD~1` names.
+pub fn commit(directory: &Path, revision: &str) -> Option<String> {
+    let revision = format!("{revision}^{{commit}}");
+    let output = git(directory, &["rev-parse", "--verify", "--end-of-options", &revision])?;
+    Some(String::from_utf8(output.stdout).ok()?.trim().into())
+}
+
+/// Returns the files of a repository that are untracked, or that differ from its current commit.
+/// Returns `None` if Git knows no commit there.
+pub fn uncommitted(repository: &Path) -> Option<Vec<PathBuf>> {
+    commit(repository, "HEAD")?;
+    let options = ["-z", "--no-renames", "--untracked-files=all", "--ignore-submodules=dirty"];
+
+    // Git passes changed files through filters, and a foreign repository could name any command as one.
+    let filters = git(repository, &["config", "-z", "--name-only", "--get-regexp", r"^filter\."]);
+    let filters = String::from_utf8(filters.map(|found| found.stdout).unwrap_or_default()).ok()?;
+    let mut status = command(repository, &["--no-optional-locks"]);
+    for key in filters.split_terminator('\0') {
+        status.arg(format!("--config-env={key}=ASSIZE_NOTHING"));
+    }
+
+    let output = status.arg("status").args(options).env("ASSIZE_NOTHING", "").output().ok()?;
+    let lines = output.stdout.split(|byte| *byte == 0);
+    let names = lines.filter_map(|line| platform::paths::from_bytes(line.get("XY ".len()..)?));
+    output.status.success().then(|| names.map(|name| repository.join(name)).collect())
 }
 
 /// Returns the version in the latest tag, such as `1.2` for `v1.2`, if a directory is a whole repository.

@@ -21,7 +21,7 @@ use protocol::{
     id::{ActionId, NarHash},
     key::AttesterKey,
     limits,
-    message::{FeedHead, KnownAction, ProofsDigest, Response, count_fitting},
+    message::{FeedHead, ProofsDigest, Response, count_fitting},
 };
 use replication::{IngestResult, LookupKey, Replicator, Serve};
 use store::{Kept, LookupError, Store};
@@ -127,15 +127,11 @@ fn proofs(store: &Store, attester: &AttesterKey) -> Result<Vec<UnverifiedEvidenc
         .collect())
 }
 
-/// Returns a shared action from the store, and the sizes of its inputs. The size of a missing input
-/// is 0.
 fn known_action(store: &Store, id: &ActionId) -> Result<Response, LookupError> {
-    let action = if store.is_shared_action(id) { store.action(id)? } else { None };
-    let Some(action) = action else { return Ok(Response::Absent) };
-    let size = |nar| fs::metadata(store.nar_path(nar)).map_or(0, |metadata| metadata.len());
-    let sizes = action.inputs().map(size).collect();
-    let name = store.realisation(id)?.map(|built| built.name);
-    let response = Response::Action(Box::new(KnownAction { action, name, sizes }));
+    let Some(known) = attest::sharing::shared_action(store, id)? else {
+        return Ok(Response::Absent);
+    };
+    let response = Response::Action(known.into());
     Ok(if response.to_bytes().len() <= limits::RESPONSE_BYTES_MAX {
         response
     } else {

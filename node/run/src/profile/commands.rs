@@ -13,7 +13,6 @@ use access::Meaning;
 use exec::{Limits, Modules};
 use local::cache::Cache;
 use platform::{
-    paths::Real as _,
     posix::{
         fs::{self, Access, Mode, OFlags},
         io::{Errno, Result, into_file},
@@ -39,6 +38,9 @@ const BUNDLED: &str = "libexec/commands";
 
 /// The installed package whose bundled commands all programs get.
 const SHELL: &str = "busybox";
+
+/// The commands with which Makefiles compile. Only builds have them.
+pub const COMPILERS: [&str; 6] = ["c++", "cc", "clang", "clang++", "g++", "gcc"];
 
 /// The interval at which a waiting program checks whether a compilation has ended.
 const COMPILATION_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -127,13 +129,7 @@ impl Commands {
         if self.is_pinned() {
             return self.within(&self.generation, name);
         }
-        let generation_at = |directory: &PathBuf| {
-            let generation = directory.parent().filter(|_| directory.ends_with("bin"))?;
-            let is_own =
-                generation.parent()?.real().is_ok_and(|real| real == self.profile.directory);
-            is_own.then(|| generation.file_name()?.to_str().map(String::from))?
-        };
-        let on_path = Vec::from_iter(search_path().iter().filter_map(generation_at));
+        let on_path = self.profile.generations_on_path();
         let mut generations = on_path.iter().map(String::as_str).chain([&self.generation, CURRENT]);
         generations.find_map(|generation| self.within(generation, name))
     }
@@ -160,15 +156,18 @@ impl Commands {
         inside("bin").or_else(|| self.installed(name)).or_else(|| inside(BUNDLED)).or_else(shared)
     }
 
-    fn counts_as_absent(&self, name: &str) -> bool {
-        self.absent.iter().any(|absent| absent == name || absent == "*")
+    fn counts_as_absent(&self, view: &View, name: &str) -> bool {
+        view.does_without(name) || self.absent.iter().any(|absent| absent == name || absent == "*")
     }
 
     /// Returns the notice for a command that the run lacks, if it exists outside the run.
-    fn withheld(&self, name: &Name, path: &Path) -> Option<Notice> {
+    fn withheld(&self, view: &View, name: &Name, path: &Path) -> Option<Notice> {
         let in_shell = |shell: &Name| self.packaged(&self.within(CURRENT, shell)?, BUNDLED, name);
         let shell = Name::new(SHELL).ok().filter(|_| self.is_pinned());
-        if self.counts_as_absent(name.as_str()) {
+        if self.counts_as_absent(view, name.as_str()) {
+            if COMPILERS.contains(&name.as_str()) {
+                view.miss_compiler();
+            }
             None
         } else if self.is_pinned()
             && let Ok((owner, _)) = self.profile.command(CURRENT, name)
@@ -185,7 +184,7 @@ impl Commands {
     /// Answers a search of the `PATH`. Returns `None` for an ordinary file.
     pub(crate) fn inspect(&self, view: &View, path: &Path) -> Option<Result<Target>> {
         let name = self.name_at(path)?;
-        let is_absent = self.counts_as_absent(name.as_str());
+        let is_absent = self.counts_as_absent(view, name.as_str());
         if view.shows(path) && !is_absent {
             return None;
         }
@@ -196,7 +195,13 @@ impl Commands {
                 writable: false,
             }));
         }
-        self.withheld(&name, path).into_iter().for_each(|notice| view.seek_command(notice));
+        if let Some(notice) = self.withheld(view, &name, path) {
+            // Other programs than make and the shell search by habit, which is worth no question.
+            if view.script.reports_lookups() && view.obtain_absence(&notice) {
+                return Some(Err(Errno::NOENT));
+            }
+            view.seek_command(notice);
+        }
         (is_absent || path.starts_with(&self.profile.home)).then_some(Err(Errno::NOENT))
     }
 
@@ -207,8 +212,10 @@ impl Commands {
         if let Some(name) = name.filter(|_| installed.is_none() && !view.shows(path)) {
             // A search of the `PATH` goes on after the launchers.
             let withheld =
-                self.withheld(&name, path).filter(|_| !path.starts_with(&self.profile.home));
-            view.refuse_command(withheld.ok_or(Errno::NOENT)?);
+                self.withheld(view, &name, path).filter(|_| !path.starts_with(&self.profile.home));
+            view.refuse_command(
+                withheld.filter(|notice| !view.obtain_absence(notice)).ok_or(Errno::NOENT)?,
+            );
             return Err(Errno::ACCESS);
         }
         if installed.is_none() {
@@ -221,7 +228,7 @@ impl Commands {
             let name = last_name(path).to_string_lossy();
             installed =
                 Name::new(&*name).ok().filter(|_| is_on_path).and_then(|name| self.find(&name));
-            if installed.is_none() && self.counts_as_absent(&name) {
+            if installed.is_none() && self.counts_as_absent(view, &name) {
                 return Err(Errno::NOENT);
             } else if installed.is_none() {
                 view.refuse_command(Notice::Native(name.into()));
@@ -318,7 +325,10 @@ impl Commands {
             lineage.insert(0, program);
         }
         if let Some(view) = &loaded.grants.view {
-            view.check_script(&loaded.args);
+            for (name, value) in view.take_first_variables(&loaded.args) {
+                loaded.env.push(format!("{name}={value}").into());
+                loaded.grants.env.push((name, value));
+            }
         }
     }
 

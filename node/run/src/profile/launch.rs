@@ -22,7 +22,11 @@ use crate::{
     script::Script,
     signals::Signals,
     unit::Fact,
-    view::{INCOMPLETE, notices::Notice},
+    view::{
+        INCOMPLETE,
+        notices::{Effect, Notice},
+        questions::Asker,
+    },
 };
 
 /// The reason why an installed program cannot start.
@@ -82,7 +86,7 @@ impl Launch {
         signals.claim_end();
         if leaves_others {
             view.unit.establish(Fact::Loss);
-            view.tell(Notice::Leftovers);
+            view.tell_with_effect(Notice::Leftovers, Effect::Loss);
         }
         view.unit.leave();
         if ended.is_ok() {
@@ -153,8 +157,21 @@ impl Profile {
         &self,
         cache: &Cache,
         program: &Installed,
+        args: Vec<OsString>,
+        hidden: &[PathBuf],
+    ) -> Result<Launch, LaunchError> {
+        self.launch_asking(cache, program, args, hidden, None)
+    }
+
+    /// Like [`Profile::launch`]. The run lets `asker` decide on the files and variables that it lacks.
+    #[doc(hidden)]
+    pub fn launch_asking(
+        &self,
+        cache: &Cache,
+        program: &Installed,
         mut args: Vec<OsString>,
         hidden: &[PathBuf],
+        asker: Option<Box<dyn Asker>>,
     ) -> Result<Launch, LaunchError> {
         let current = current_directory()?;
         let user_home = env::home_dir().filter(|home| home.is_absolute());
@@ -163,6 +180,7 @@ impl Profile {
             user_home.as_deref(),
             &[hidden, &[self.executable_link()]].concat(),
         );
+        asker.into_iter().for_each(|asker| view.ask_with(asker));
         view.record_links_in(self.directory.join("links"));
         view.record_outputs_in(cache.clone(), program.module.to_string());
         let is_trusted = program.access.contains(&Permission::everything());
@@ -190,6 +208,7 @@ impl Profile {
                 Meaning::Variable(name) => {
                     chosen.extend(all.get(name).map(|value| (name.into(), value.clone())))
                 }
+                Meaning::AllVariables => variables::add_rest(&mut chosen, &all, &preset),
                 Meaning::Listen(address) => grants.network.push(Rule::Tcp(address)),
                 Meaning::Connect(to) => grants.network.push(Rule::Connect(to.clone())),
             }
@@ -206,7 +225,7 @@ impl Profile {
             .into_keys()
             .filter(|name| !chosen.contains_key(name) && variables::can_be_granted(name));
         view.add_script(Script::new(&args, withheld.collect()));
-        view.check_script(&args);
+        chosen.extend(view.take_first_variables(&args));
         let withheld = view.missed().variables.into_iter().collect();
         grants.env = chosen.into_iter().collect();
         args.iter_mut().skip(1).for_each(respell_argument);

@@ -26,7 +26,7 @@ pub fn generation_name(project: &Path, pins: &str) -> String {
 }
 
 /// Returns the part of a generation's name that stands for its project, if it has one.
-pub(super) fn owner(generation: &str) -> Option<&str> {
+pub fn owner(generation: &str) -> Option<&str> {
     let (project, _pins) = generation.rsplit_once('-')?;
     project.starts_with(PREFIX).then_some(project)
 }

@@ -7,7 +7,10 @@ use std::{
     path::Path,
 };
 
-use crate::script::mentions;
+use crate::{
+    script::{looks_secret, mentions},
+    view::questions::OWN_VARIABLE,
+};
 
 pub(super) type Variables = BTreeMap<String, String>;
 
@@ -29,12 +32,10 @@ const COMMON: [&str; 14] = [
     "TZ",
 ];
 
-/// Parts of names that suggest a credential. A package chooses the name of its command, so that name
-/// must not be enough to get such a variable.
-const SECRET: [&str; 12] = [
-    "AUTH", "COOKIE", "CRED", "DSN", "KEY", "PASS", "PWD", "SECRET", "SESSION", "TOKEN", "URI",
-    "URL",
-];
+/// The variables that ordinary Makefiles and scripts read, and that hold no secret.
+const HARMLESS: &str = "AR ARFLAGS AS ASFLAGS CC CFLAGS CI CPP CPPFLAGS CXX CXXFLAGS DEBUG DESTDIR \
+    GITHUB_ACTIONS GITLAB_CI HOSTNAME LD LDFLAGS LDLIBS LIBS LOGNAME NM OBJCOPY OS PKG_CONFIG \
+    PKG_CONFIG_PATH PREFIX RANLIB SHLVL STRIP USER USERNAME V VERBOSE";
 
 /// Returns the variables of this process that are UTF-8.
 pub(super) fn from_environment() -> Variables {
@@ -62,6 +63,7 @@ pub(super) fn select(
     chosen.retain(|name, _| {
         (is_trusted && can_be_granted(name))
             || COMMON.contains(&name.as_str())
+            || HARMLESS.split(' ').any(|harmless| harmless == name)
             || name.starts_with("LC_")
             || is_own(name)
             || named.contains(name.as_str())
@@ -82,6 +84,15 @@ pub(super) fn select(
     chosen
 }
 
+/// Adds all of the caller's variables for which neither the run nor the package has a value.
+pub(super) fn add_rest(chosen: &mut Variables, all: &Variables, preset: &Variables) {
+    for (name, value) in all {
+        if can_be_granted(name) && name != OWN_VARIABLE && !preset.contains_key(name) {
+            chosen.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+    }
+}
+
 /// Returns `true` for a variable such as `JQ_COLORS` or `PERL5LIB`, which is named after `command`
 /// and does not look like a credential. `command` must be in upper case.
 fn is_setting(command: &str, name: &str) -> bool {
@@ -89,7 +100,8 @@ fn is_setting(command: &str, name: &str) -> bool {
     let without_version = suffix.trim_start_matches(char::is_numeric);
     let is_usual = suffix.starts_with('_')
         || ["", "ENV", "FLAGS", "LEVEL", "LIB", "OPT", "PATH"].contains(&without_version);
-    is_usual && !SECRET.iter().any(|part| name.contains(part))
+    // A package chooses the name of its command, so that name must not be enough to get a credential.
+    is_usual && !looks_secret(name)
 }
 
 /// Returns `false` for the variables that a user cannot pass on. `PWD` is a package's choice, because

@@ -13,6 +13,7 @@ use super::{
     descriptors::{Descriptor, Role},
     requests,
 };
+use crate::unit::Fact;
 
 impl Call<'_> {
     pub(super) fn fd_read(&mut self, fd: u32, vectors: u32, count: u32, to: u32) -> Result<()> {
@@ -21,10 +22,21 @@ impl Call<'_> {
             return self.receive(fd, vectors, count, 0, to);
         }
         self.guest.wait_for(descriptor, PollFlags::IN)?;
+        let asking =
+            self.guest.view.as_ref().filter(|view| {
+                view.can_ask() && view.unit.has_forked() && descriptor.is_terminal()
+            });
+        if let Some(view) = asking {
+            self.guest.wait_for_own_line(descriptor, &view.unit)?;
+        }
+
         let view = self.guest.view.as_ref().filter(|view| fd == 0 && view.script.is_piped);
         let code = &mut self.guest.piped_script;
         self.memory.fill(vectors, count, to, |buffers: &mut [IoSliceMut<'_>]| {
             let len = retry_on_intr(|| io::readv(&descriptor.fd, buffers))?;
+            if let Some(view) = asking.filter(|view| view.unit.has_open_question()) {
+                view.unit.establish(Fact::Declined);
+            }
             if let Some(view) = view {
                 let room = crate::script::BYTES_MAX - code.len();
                 code.extend(buffers.iter().flat_map(|buffer| buffer.iter()).take(len.min(room)));
@@ -53,6 +65,11 @@ impl Call<'_> {
         let descriptor = self.guest.descriptors.writable(fd)?;
         if descriptor.is_socket() {
             return self.sock_send(fd, vectors, count, 0, to);
+        }
+        // make would follow the reason for a stop with complaints about its ended children.
+        if fd == 2 && self.guest.view.as_ref().is_some_and(|view| view.unit.holds(Fact::Explained))
+        {
+            return Err(Errno::IO);
         }
         self.guest.wait_for(descriptor, PollFlags::OUT)?;
         let result = self.memory.drain(vectors, count, to, |buffers| {

@@ -30,6 +30,7 @@ impl Call<'_> {
             }
             (Role::File { .. } | Role::Root, _) => None,
             (Role::Passage(path), Some(view)) if view.lists_settings(path) => Some((path, view)),
+            (Role::Passage(path), Some(view)) if view.obtain_listing(path) => None,
             (Role::Passage(path), Some(view)) => return Err(view.refuse_listing(path)),
             _ => return Err(Errno::NOTDIR),
         };

@@ -8,6 +8,7 @@ use super::{Call, requests::Words};
 const MISSING_VARIABLE: i64 = 0;
 const UNSET_VARIABLE: i64 = 1;
 const MISSING_FEATURE: i64 = 2;
+const IS_WITHHELD: i64 = 3;
 
 impl Call<'_> {
     fn text(&self, at: i64, len: i64) -> Result<String> {
@@ -29,12 +30,21 @@ impl Call<'_> {
         Ok(())
     }
 
-    pub(super) fn look_up(&mut self, &mut [kind, at, len, ..]: &mut Words) -> Result<()> {
+    pub(super) fn look_up(&mut self, words: &mut Words) -> Result<()> {
+        let [kind, at, len, buffer, size, ..] = *words;
         let name = self.text(at, len)?;
         let name = Some(name.as_str()).filter(|name| !name.is_empty());
-        let view = self.guest.view.as_ref().ok_or(Errno::NOTSUP)?;
+        let view = self.guest.view.clone().ok_or(Errno::NOTSUP)?;
         match kind {
-            MISSING_VARIABLE => view.need_variable(name),
+            // The make and the shell of earlier releases pass no buffer.
+            MISSING_VARIABLE if size == 0 => view.need_variable(name),
+            MISSING_VARIABLE => {
+                if let Some((name, value)) = view.take_variable(name) {
+                    self.put_text(format!("{name}={value}").as_bytes(), buffer, size)
+                        .inspect_err(|_| view.stop_for_variable(Some(&name)))?;
+                }
+            }
+            IS_WITHHELD => words[3] = (name.is_some() && view.script.lacks(name)).into(),
             UNSET_VARIABLE => view.script.unset(name),
             MISSING_FEATURE => view.need_feature(name.ok_or(Errno::INVAL)?),
             _ => return Err(Errno::INVAL),

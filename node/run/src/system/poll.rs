@@ -147,4 +147,23 @@ impl Guest {
         }
         self.signals.poll(&mut vec![PollFd::new(&descriptor.fd, flags)], None)
     }
+
+    /// Waits until the user has typed a line that is no answer to the question of another process.
+    pub(super) fn wait_for_own_line(
+        &self,
+        terminal: &Descriptor,
+        unit: &crate::unit::Unit,
+    ) -> Result<()> {
+        if !crate::screen::reads_lines(&terminal.fd)
+            || fcntl_getfl(&terminal.fd)?.contains(OFlags::NONBLOCK)
+        {
+            return Ok(());
+        }
+        loop {
+            self.signals.poll(&mut vec![PollFd::new(&terminal.fd, PollFlags::IN)], None)?;
+            if !unit.wait_for_answer() {
+                return Ok(());
+            }
+        }
+    }
 }

@@ -97,7 +97,7 @@ impl Call<'_> {
         )
     }
 
-    fn put_text(&mut self, text: &[u8], buffer: i64, size: i64) -> Result<()> {
+    pub(super) fn put_text(&mut self, text: &[u8], buffer: i64, size: i64) -> Result<()> {
         let text = [text, b"\0"].concat();
         if text.len() as i64 > size {
             Err(Errno::NAMETOOLONG)

@@ -76,17 +76,7 @@ impl View {
     /// Notes whether a module reports its lookups. A make or a shell of an earlier release does not.
     pub(crate) fn begin_module(&self, args: &[OsString], reports_lookups: bool) {
         if self.script.begin(reports_lookups) {
-            self.check_script(args);
-        }
-    }
-
-    /// Notes the withheld variables that the script and the code in the arguments read.
-    pub(crate) fn check_script(&self, args: &[OsString]) {
-        if let Some(path) = &self.script.path {
-            self.refuse_variables(self.script.in_file(path));
-        }
-        for code in args.iter().skip(1).filter(|arg| self.script.takes_as_code(arg)) {
-            self.refuse_variables(self.script.in_code(code.as_encoded_bytes(), true));
+            self.refuse_variables(self.script.at_start(args));
         }
     }
 }

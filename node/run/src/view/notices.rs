@@ -3,12 +3,13 @@
 //! A report at the end would be lost with a process that dies of a signal.
 
 use std::{
+    collections::BTreeSet,
     fmt,
     path::PathBuf,
     sync::{Mutex, OnceLock},
 };
 
-use super::{View, locked};
+use super::{View, locked, questions::Asker};
 use crate::unit::{Fact, Limit};
 
 /// Maximum number of notices of one kind in a run.
@@ -30,8 +31,6 @@ pub struct Refusal {
 pub enum Notice {
     /// A file that the program could not use.
     File(Refusal),
-    /// Such a file, without which the result may be incomplete.
-    LostFile(Refusal),
     /// A file with pins, which no program can change.
     Pins(PathBuf),
     /// A build file or one of Git, which the program could change if its user had named it.
@@ -40,8 +39,8 @@ pub enum Notice {
     Protected(PathBuf),
     /// A new file that has stayed under another name than the program gave it.
     Disguised(PathBuf),
-    /// A variable that is set, and that the program has asked for.
-    Variable(String),
+    /// Variables that are set, and that the program has asked for.
+    Variables(BTreeSet<String>),
     /// The code lists the variables, or computes a name.
     AllVariables,
     /// A command that exists only as a native program.
@@ -50,26 +49,34 @@ pub enum Notice {
     Unpinned(String),
     /// The program could not start a command for another reason.
     NoCommand,
+    /// The program has failed after a search for a compiler, which the user lets count as absent.
+    NoCompiler,
     /// A part of Bash that the shell lacks.
     Feature(String),
     Limit(Limit),
     /// Processes that have outlived the first one, and have been ended.
     Leftovers,
-    /// The run has been ended before it could act on a refusal.
-    Stopped,
-    /// The result may be incomplete.
-    Incomplete,
-    /// Access to all files and variables would have avoided a refusal.
-    Grantable,
 }
 
-type Listener = Box<dyn Fn(&Notice) + Send + Sync>;
+/// The consequence of a [`Notice`] for the run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Effect {
+    None,
+    /// The result may be incomplete.
+    Loss,
+    /// The run has been ended before it could act on a refusal.
+    Stop,
+}
+
+type Listener = Box<dyn Fn(&Notice, Effect) + Send + Sync>;
 
 #[derive(Default)]
 pub(super) struct Audience {
     listener: OnceLock<Listener>,
+    pub(super) asker: OnceLock<Box<dyn Asker>>,
     /// The notices that wait for a listener, or for the end of a program that uses the whole screen.
-    waiting: Mutex<Vec<Notice>>,
+    waiting: Mutex<Vec<(Notice, Effect)>>,
 }
 
 impl fmt::Debug for Audience {
@@ -81,37 +88,66 @@ impl fmt::Debug for Audience {
 impl View {
     /// Sets the function that receives the notices of all processes.
     #[doc(hidden)]
-    pub fn listen(&self, listener: impl Fn(&Notice) + Send + Sync + 'static) {
+    pub fn listen(&self, listener: impl Fn(&Notice, Effect) + Send + Sync + 'static) {
         self.audience.listener.get_or_init(|| Box::new(listener));
         self.tell_waiting();
     }
 
+    pub(crate) fn ask_with(&self, asker: Box<dyn Asker>) {
+        self.audience.asker.get_or_init(|| asker);
+    }
+
     pub(crate) fn tell(&self, notice: Notice) {
-        let identity = match &notice {
-            Notice::File(refusal) | Notice::LostFile(refusal) => format!("{:?}", refusal.path),
-            other => format!("{other:?}"),
+        self.tell_with_effect(notice, Effect::None);
+    }
+
+    pub(crate) fn tell_with_effect(&self, mut notice: Notice, effect: Effect) {
+        let is_news = if effect == Effect::Stop {
+            self.unit.establish(Fact::Explained)
+        } else if self.unit.holds(Fact::Explained) {
+            // Whatever follows a stop is only its consequence.
+            matches!(notice, Notice::Disguised(_))
+        } else {
+            self.keep_news(&mut notice, effect)
         };
-        let kind = std::mem::discriminant(&notice);
-        // The user must allow each variable, whereas the files of one walk have one cure.
-        let slots = if matches!(notice, Notice::Variable(_)) { usize::MAX } else { NOTICES_MAX };
-        let told = &self.unit.told;
-        if told.current().texts.contains(identity.as_bytes())
-            || !(0..slots).any(|slot| told.insert(format!("{kind:?} {slot}").as_bytes()))
-            || !told.insert(identity.as_bytes())
-        {
+        if !is_news {
             return;
         }
-        if let Notice::File(Refusal { can_be_granted: true, .. })
-        | Notice::LostFile(Refusal { can_be_granted: true, .. })
-        | Notice::Obeyed(_)
-        | Notice::Variable(_)
-        | Notice::AllVariables = notice
-        {
-            self.unit.establish(Fact::Grantable);
-        }
-        locked(&self.audience.waiting).push(notice);
+
+        locked(&self.audience.waiting).push((notice, effect));
         if !crate::screen::is_taken() {
             self.tell_waiting();
+        }
+    }
+
+    /// Removes from a notice what the user has been told. Returns `false` if nothing remains.
+    fn keep_news(&self, notice: &mut Notice, effect: Effect) -> bool {
+        let subject = match notice {
+            // The user must allow each variable, whereas the files of one walk have one cure.
+            Notice::Variables(names) => {
+                names.retain(|name| self.is_first_mention(name, effect));
+                return !names.is_empty();
+            }
+            Notice::File(refusal) => format!("{:?}", refusal.path),
+            _ => format!("{notice:?}"),
+        };
+
+        let kind = std::mem::discriminant(notice);
+        let slots = (0..NOTICES_MAX).map(|slot| format!("{kind:?} {effect:?} {slot}"));
+        let mut free =
+            slots.filter(|slot| !self.unit.told.current().texts.contains(slot.as_bytes()));
+        free.next().is_some_and(|slot| {
+            self.is_first_mention(&subject, effect) && self.unit.told.insert(slot.as_bytes())
+        })
+    }
+
+    /// A loss is worth an error even after a mere hint about the same subject.
+    fn is_first_mention(&self, subject: &str, effect: Effect) -> bool {
+        let is_new = self.unit.told.insert(subject.as_bytes());
+        if effect == Effect::None {
+            is_new
+        } else {
+            self.unit.told.insert(format!("lost {subject}").as_bytes())
         }
     }
 
@@ -119,7 +155,9 @@ impl View {
         if let Some(listener) = self.audience.listener.get() {
             let waiting = std::mem::take(&mut *locked(&self.audience.waiting));
             if !waiting.is_empty() {
-                crate::screen::with_own_stderr(|| waiting.iter().for_each(listener));
+                crate::screen::with_own_stderr(|| {
+                    waiting.iter().for_each(|(notice, effect)| listener(notice, *effect))
+                });
             }
         }
     }
@@ -133,12 +171,6 @@ impl View {
     pub(crate) fn conclude(&self) {
         if self.unit.is_first() {
             self.disguised().into_iter().for_each(|path| self.tell(Notice::Disguised(path)));
-            if self.unit.holds(Fact::Loss) {
-                self.tell(Notice::Incomplete);
-            }
-            if self.unit.holds(Fact::Grantable) {
-                self.tell(Notice::Grantable);
-            }
         }
         self.tell_waiting();
     }

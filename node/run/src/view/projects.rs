@@ -45,7 +45,7 @@ impl View {
         for at in path.ancestors().filter(|_| !self.has_everything) {
             if self.named.contains(at) || at == self.current {
                 break;
-            } else if is_obeyed(at) {
+            } else if is_obeyed(at) && !self.obtain_file(at, super::Level::Write) {
                 self.lose(Notice::Obeyed(at.into()));
                 return Err(Errno::PERM);
             }

@@ -12,7 +12,7 @@ use platform::{paths::OWN_PROCESS, posix::io::Errno, shell::search_path};
 
 use super::{
     Level, Use, View, has_dot, locked,
-    notices::{Notice, Refusal},
+    notices::{Effect, Notice, Refusal},
 };
 use crate::{
     resolve::resolve,
@@ -112,15 +112,13 @@ impl View {
     /// Reports an event after which the result may be incomplete. Stops the run if a script of make or
     /// the shell could use that result.
     pub(crate) fn lose(&self, notice: Notice) {
-        self.tell(notice);
-        self.note_loss();
-    }
-
-    fn note_loss(&self) {
         locked(&self.refusals).missed.data = true;
         self.unit.establish(Fact::Loss);
-        if self.serves_script() && !self.unit.holds(Fact::Stopped) {
-            self.stop();
+
+        if self.serves_script() {
+            self.stop(notice);
+        } else {
+            self.tell_with_effect(notice, Effect::Loss);
         }
     }
 
@@ -129,9 +127,9 @@ impl View {
         self.is_below_script || self.script.is_exact()
     }
 
-    fn stop(&self) {
+    fn stop(&self, reason: Notice) {
         self.unit.establish(Fact::Loss);
-        self.tell(Notice::Stopped);
+        self.tell_with_effect(reason, Effect::Stop);
         self.unit.stop();
     }
 
@@ -142,10 +140,24 @@ impl View {
     /// Stops the run if a script needs a withheld variable. `None` stands for the list of all.
     pub(crate) fn need_variable(&self, name: Option<&str>) {
         if self.script.lacks(name) {
-            locked(&self.refusals).missed.variables.extend(name.map(Into::into));
-            self.tell(name.map_or(Notice::AllVariables, |name| Notice::Variable(name.into())));
-            self.stop();
+            self.stop_for_variable(name);
         }
+    }
+
+    pub(crate) fn stop_for_variable(&self, name: Option<&str>) {
+        locked(&self.refusals).missed.variables.extend(name.map(Into::into));
+        self.stop(
+            name.map_or(Notice::AllVariables, |name| {
+                Notice::Variables(self.variables_around(name))
+            }),
+        );
+    }
+
+    /// Returns a variable that a script needs, with those that it is likely to need next.
+    pub(super) fn variables_around(&self, name: &str) -> BTreeSet<String> {
+        let mut names = self.script.likely_variables(&self.command_line);
+        names.insert(name.into());
+        names
     }
 
     pub(crate) fn need_feature(&self, name: &str) {
@@ -178,6 +190,11 @@ impl View {
         }
     }
 
+    /// Notes that the program has searched for a compiler that counts as absent.
+    pub(crate) fn miss_compiler(&self) {
+        locked(&self.refusals).sought = Some(Notice::NoCompiler);
+    }
+
     /// Reports the last search for a command or an optional file, after the program has failed.
     pub(crate) fn explain_failure(&self) {
         let sought = locked(&self.refusals).sought.clone();
@@ -201,17 +218,20 @@ impl View {
     /// Reading a variable cannot fail, so a withheld one looks unset. A script could then destroy what
     /// a variable such as `DRY_RUN` was meant to keep.
     pub(crate) fn refuse_variables(&self, asked: Variables) {
-        asked.named.iter().for_each(|name| self.tell(Notice::Variable(name.clone())));
-        if asked.unknown {
-            self.tell(Notice::AllVariables);
-        }
         let mut refusals = locked(&self.refusals);
-        refusals.missed.variables.extend(asked.named);
+        refusals.missed.variables.extend(asked.named.iter().cloned());
         refusals.missed.unknown_variables |= asked.unknown;
         if asked.steer_script {
             refusals.own_files.get_or_insert_default();
-            drop(refusals);
-            self.note_loss();
+        }
+        drop(refusals);
+
+        if asked.steer_script {
+            return self.lose(Notice::Variables(asked.named));
+        }
+        self.tell(Notice::Variables(asked.named));
+        if asked.unknown {
+            self.tell(Notice::AllVariables);
         }
     }
 
@@ -227,22 +247,25 @@ impl View {
             Ok(_) => {
                 refusals.missed.protected = Some(path.into());
                 drop(refusals);
-                self.lose(Notice::Protected(path.into()));
+                self.tell(Notice::Protected(path.into()));
                 return Err(Errno::ACCESS);
             }
         }
         Ok(())
     }
 
-    /// Returns the error for a failed lookup. Only a missing file keeps [`Errno::NOENT`].
-    pub(super) fn refuse_path(
+    /// Succeeds if the user grants the path of a failed lookup. Otherwise, returns the error for the
+    /// program. Only a missing file keeps [`Errno::NOENT`].
+    pub(super) fn ask_or_refuse(
         &self,
         passed: &Path,
         follow: bool,
         purpose: Use,
         error: Errno,
-    ) -> Errno {
-        let Ok(path) = resolve(passed, follow, |_| true) else { return error };
+    ) -> Result<(), Errno> {
+        // A symlink on the way to a granted file appears as its target.
+        let follow = follow || !purpose.changes() && passed.exists();
+        let Ok(path) = resolve(passed, follow, |_| true) else { return Err(error) };
         let creates = purpose.changes() && path.parent().is_some_and(Path::is_dir);
         // Like a directory without permissions, a hidden one does not tell which names it has.
         let is_closed =
@@ -251,12 +274,22 @@ impl View {
             !self.is_hidden(&path) && self.access(&path) >= Some(Level::new(purpose.changes()));
         let is_missing = !(path.symlink_metadata().is_ok() || creates || is_closed);
         if is_missing || (is_granted && error != Errno::NOENT) {
-            return error;
+            return Err(error);
         }
+
         if let Some(weight) = self.weigh(passed, &path, purpose) {
+            // `ls -a ~` meets many secrets, and its user has asked for none of them.
+            let is_wanted = weight == Weight::Loss && !is_granted && !self.is_listed_entry(&path);
+            if is_wanted && self.obtain_file(&path, Level::new(purpose.changes())) {
+                return Ok(());
+            }
             self.refuse(if is_granted { passed.into() } else { path }, purpose.changes(), weight);
         }
-        if error == Errno::NOENT { Errno::ACCESS } else { error }
+        Err(if error == Errno::NOENT { Errno::ACCESS } else { error })
+    }
+
+    fn is_listed_entry(&self, path: &Path) -> bool {
+        path.parent().is_some_and(|parent| locked(&self.refusals).listed.contains(parent))
     }
 
     pub(crate) fn note_listing(&self, directory: &Path) {
@@ -266,11 +299,24 @@ impl View {
         }
     }
 
+    fn weigh_listing(&self, directory: &Path) -> Option<Weight> {
+        let weight = self.weigh(directory, directory, Use::Read)?;
+        // Python lists the directory of every script.
+        Some(if self.script.directory() == Some(directory) { Weight::Routine } else { weight })
+    }
+
+    /// Returns `true` if the user grants a directory that the program could only pass through.
+    pub(crate) fn obtain_listing(&self, directory: &Path) -> bool {
+        let is_granted = self.weigh_listing(directory) == Some(Weight::Loss)
+            && self.obtain_file(directory, Level::Read);
+        if is_granted {
+            self.note_listing(directory);
+        }
+        is_granted
+    }
+
     pub(crate) fn refuse_listing(&self, directory: &Path) -> Errno {
-        if let Some(weight) = self.weigh(directory, directory, Use::Read) {
-            // Python lists the directory of every script.
-            let weight =
-                if self.script.directory() == Some(directory) { Weight::Routine } else { weight };
+        if let Some(weight) = self.weigh_listing(directory) {
             self.refuse(directory.into(), false, weight);
         }
         Errno::PERM
@@ -287,8 +333,7 @@ impl View {
         };
         let is_typed = self.command_line.contains(&*passed.to_string_lossy());
         // Archivers skip an entry of a directory if they cannot read its attributes.
-        let is_entry =
-            path.parent().is_some_and(|parent| locked(&self.refusals).listed.contains(parent));
+        let is_entry = self.is_listed_entry(path);
         // They also skip a symlink that leads out of a granted directory.
         let has_listed = locked(&self.refusals).has_listed;
         let is_behind_link = has_listed && passed.ancestors().any(|at| self.is_granted_link(at));
@@ -335,7 +380,7 @@ impl View {
         match weight {
             Weight::Routine => {}
             Weight::Reported => self.tell(Notice::File(refusal.clone())),
-            Weight::Loss => self.lose(Notice::LostFile(refusal.clone())),
+            Weight::Loss => self.lose(Notice::File(refusal.clone())),
         }
         let mut refusals = locked(&self.refusals);
         if weight > Weight::Routine {

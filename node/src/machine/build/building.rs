@@ -121,10 +121,6 @@ impl Call {
             self.realise(store, &helpers, realising.clone(), &names, evaluation, &roots(evaluation))
         };
         let mut realised = once()?;
-        // A new version of a set explains itself. The build stands even without an explanation.
-        if options.repeat.is_none() && !self.machine.is_set(root) {
-            let _ = self.explain_repetition(store, evaluation, &realised);
-        }
         for _ in 1..options.repeat.unwrap_or(1) {
             if !realised.failed.is_empty() {
                 break;

@@ -1,7 +1,9 @@
 //! Downloads the outputs that enough trusted builders agree on, and builds nothing.
 
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -29,7 +31,7 @@ use crate::{
         RequestedOutput, Result,
         build::{moved_fetches::Stage, outputs::outputs_of_action},
         list_sources,
-        project::{evaluation::roots, read_outputs},
+        project::{evaluation::roots, locating::foreign_root, read_outputs},
         purpose::Purpose,
         requested_outputs,
         votes::judging::needs_own_vote,
@@ -81,6 +83,9 @@ pub struct FetchPlan {
     pub sources: Vec<ListedSource>,
     /// The requested actions that are not accepted.
     pub unaccepted: Vec<JudgedProvenance>,
+    /// The files by which the project differs from its commit, if votes are missing.
+    #[doc(hidden)]
+    pub uncommitted: Vec<PathBuf>,
     /// The client that downloads from peers.
     node: Option<NodeClient>,
     /// The node that this client talks to, unless one was running already.
@@ -104,11 +109,14 @@ impl Call {
         let mut temporary_node = None;
         for _ in 0..read_outputs::ROUNDS_MAX {
             request.wait = end.saturating_duration_since(Instant::now());
-            request.evaluation = match call.evaluate_all(project, attributes, Mode::Build) {
-                Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
-                evaluated => evaluated?.1,
+            let root;
+            (root, request.evaluation) = match call.evaluate_all(project, attributes, Mode::Build) {
+                Err(Error::Project(ProjectError::NotFetched(needed))) => {
+                    (call.locate(project, false)?.0, *needed)
+                }
+                evaluated => evaluated?,
             };
-            let mut plan = call.plan_fetch(store, &request, &on_wait)?;
+            let mut plan = call.plan_fetch_in(store, &root, &request, &on_wait)?;
             plan.temporary_node = plan.temporary_node.or(temporary_node.take());
             let evaluation = &request.evaluation;
             if plan.outputs.is_none() {
@@ -146,7 +154,19 @@ impl Call {
         request: &FetchRequest,
         on_wait: impl FnOnce(&FetchPlan),
     ) -> Result<FetchPlan> {
+        self.plan_fetch_in(store, foreign_root(), request, on_wait)
+    }
+
+    /// `root` is the directory of the evaluated project.
+    fn plan_fetch_in(
+        &self,
+        store: &Arc<Store>,
+        root: &Path,
+        request: &FetchRequest,
+        on_wait: impl FnOnce(&FetchPlan),
+    ) -> Result<FetchPlan> {
         let FetchRequest { evaluation, actions, policy, wait } = request;
+        let uncommitted = LazyCell::new(|| self.uncommitted_inputs(root, evaluation));
         let (node, temporary_node) = self.node(store, Reach::LocalNetwork)?;
         let begun = Instant::now();
         let mut last_hope = begun;
@@ -176,10 +196,16 @@ impl Call {
             {
                 continue;
             }
+            if plan.outputs.is_none() {
+                plan.uncommitted.clone_from(&uncommitted);
+            }
+
             if !plan.needs_own_vote() || !running::list(store.home())?.is_empty() {
                 last_hope = Instant::now();
             }
-            let is_hopeless = last_hope.elapsed() > OWN_VOTE_TIMEOUT
+            // No further vote can end a dispute.
+            let is_hopeless = plan.disputed().is_some()
+                || last_hope.elapsed() > OWN_VOTE_TIMEOUT
                 || plan.needs_own_vote() && node_is_temporary;
             if plan.outputs.is_some() || begun.elapsed() >= *wait || is_hopeless {
                 requester.cancel(self);
@@ -218,14 +244,18 @@ impl Call {
 impl FetchPlan {
     /// Returns the requested outputs, or the reason why they are not accepted.
     pub fn accepted(&self) -> Result<&[RequestedOutput]> {
-        let is_disputed = |verdict: &Verdict| verdict.outcome == Outcome::Disputed;
-        let disputed =
-            self.lines.iter().find(|(_, verdict)| verdict.as_ref().is_some_and(is_disputed));
-        match (&self.outputs, disputed) {
+        match (&self.outputs, self.disputed()) {
             (Some(outputs), _) => Ok(outputs),
-            (None, Some((name, _))) => Err(PackageError::Disputed(name.clone()).into()),
+            (None, Some(name)) => Err(PackageError::Disputed(name.clone()).into()),
             (None, None) => Err(PackageError::Pending.into()),
         }
+    }
+
+    /// Returns the name of the first step that is disputed.
+    fn disputed(&self) -> Option<&String> {
+        self.lines.iter().find_map(|(name, verdict)| {
+            (verdict.as_ref()?.outcome == Outcome::Disputed).then_some(name)
+        })
     }
 
     fn needs_own_vote(&self) -> bool {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use eval::Evaluation;
 use exec::BuildError;
-use local::{ignored::Checkout, tree::Tree};
+use local::{ignored::Checkout, tree::Tree, written::Written};
 use protocol::{
     derivation::{Input, Kind},
     glob::Glob,
@@ -50,10 +50,16 @@ impl Allowed {
 }
 
 impl Machine {
+    /// Returns the records of what this store's commands have written outside the store.
+    #[doc(hidden)]
+    pub fn written(&self) -> Written {
+        Written::new(self.home())
+    }
+
     /// Copies a project as a package set, without the names that begin with a dot.
     pub(crate) fn copy_project(&self, root: &Path, allowed: Allowed) -> Result<Tree> {
         let mut exclude = Vec::from_iter(Glob::new("**/.*"));
-        let checkout = Checkout::new(root);
+        let checkout = Checkout::new(root).without(Some(self.written()));
         if !allowed.ignored {
             let mut omitted = checkout.omitted(root, &exclude)?;
             omitted.retain(|glob| !exclude[0].matches(glob.as_str().as_bytes()));

@@ -13,14 +13,12 @@ use std::{
 use local::{
     document,
     staging::{self, Staging},
+    written::{EXPECTED, Written, hash},
 };
-use platform::{files::rename, paths::Real as _};
+use platform::files::rename;
 use store::Store;
 
 use crate::machine::RequestedOutput;
-
-/// The directory of the records in a store.
-const RECORDS: &str = "delivered";
 
 #[derive(Debug, thiserror::Error)]
 pub enum DeliveryError {
@@ -41,9 +39,8 @@ struct Record {
 
 impl Record {
     fn new(home: &Path, to: &Path) -> io::Result<Self> {
-        let name = blake3::hash(whole_path(to)?.as_os_str().as_encoded_bytes());
-        let written = home.join(RECORDS).join(name.to_hex().as_str());
-        Ok(Self { expected: written.with_extension("new"), written })
+        let written = Written::new(home).record(to)?;
+        Ok(Self { expected: written.with_extension(EXPECTED), written })
     }
 
     /// Returns the file that describes `to`, or `None` if that path is free.
@@ -62,22 +59,11 @@ impl Record {
     }
 }
 
-/// Returns the path with the real name of its parent.
-fn whole_path(to: &Path) -> io::Result<PathBuf> {
-    let parent = Path::new(".").join(to.parent().unwrap_or(to)).real()?;
-    Ok(parent.join(to.file_name().ok_or(io::ErrorKind::InvalidFilename)?))
-}
-
 /// Waits until no other command of this store delivers anything.
 fn take_turn(home: &Path) -> io::Result<File> {
-    fs::create_dir_all(home.join(RECORDS))?;
-    platform::locks::create_and_hold(&home.join(RECORDS).join("lock"))
-}
-
-fn hash(path: &Path) -> io::Result<String> {
-    local::source::hash(path, &[])
-        .map(|nar| nar.to_string())
-        .map_err(|error| io::Error::other(error.cause))
+    let records = Written::new(home);
+    fs::create_dir_all(records.directory())?;
+    platform::locks::create_and_hold(&records.directory().join("lock"))
 }
 
 /// Fails unless `to` is free, or has exactly what was last written there.
@@ -90,7 +76,7 @@ pub fn check(home: &Path, to: &Path) -> Result<(), DeliveryError> {
         return Ok(());
     }
     let record = Record::new(home, to).map_err(|_| DeliveryError::Foreign(to.into()))?;
-    let _turn = home.join(RECORDS).exists().then(|| take_turn(home));
+    let _turn = Written::new(home).directory().exists().then(|| take_turn(home));
     record.find(to).map(drop)
 }
 

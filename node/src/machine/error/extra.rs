@@ -60,6 +60,25 @@ pub enum ExtraError {
     MirrorCharacter(String, char),
     #[error("nothing was pushed, because the group is private, and the destination may be public")]
     PushMayLeak,
+    #[error("nothing was pushed, because {}", match .0 {
+        Some(mirror) => format!("the mirror {mirror} has not demanded a login, and could publish the sources"),
+        None => "private sources need a group whose mirrors demand a login".into(),
+    })]
+    SourcesMayLeak(Option<String>),
+    #[error(
+        "the votes are pushed, but not the release: this key has already published other content as `{name}` {version}"
+    )]
+    ReleaseTaken { name: protocol::name::Name, version: protocol::name::Name },
+    #[error("the project is in no Git repository with the commit `{}`", escape_line(.0))]
+    NoCommit(String),
+    #[error("it is compressed or packed in a way that Assize cannot read")]
+    NotUnpacked,
+    #[error("its files are as built, but some are missing, and Assize cannot tell whether npm's pattern `{}` leaves them out", escape_line(.0))]
+    NpmPattern(String),
+    #[error("`{}` is a release, and a release cannot be pinned", escape_line(.0))]
+    PinnedRelease(String),
+    #[error("the commit lacks `{}`", escape_line(&.0.to_string_lossy()))]
+    NotCommitted(std::path::PathBuf),
     #[error("the running node could make the private group's archives public")]
     LeavesWhileServing,
     #[error("no known build has produced these bytes: {}", escape_line(.0))]
@@ -101,6 +120,8 @@ pub enum Instead {
     Later(u64),
     /// The group's current set has the package, unlike the pinned one.
     Newer,
+    /// Only the built-in set has the package, and the set of this group replaces it.
+    Builtin(protocol::name::Name),
     /// A directory of that name has a build file.
     Project,
 }

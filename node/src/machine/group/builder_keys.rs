@@ -31,6 +31,8 @@ impl Machine {
             .map_err(failed)?;
         file.write_all(key.to_text().as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
         diskless::create(&to, key.attester()).inspect_err(|_| _ = fs::remove_file(key_file))?;
+        self.written().note(key_file);
+        self.written().note(place);
         Ok(key.attester())
     }
 

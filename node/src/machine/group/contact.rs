@@ -24,6 +24,7 @@ use crate::{
         notice::Notice,
         purpose::Feeds,
     },
+    rebuild::mirrored::CurrentMirrors,
     supplier::{Explained, Mirrored, Suppliers, on_thread},
 };
 
@@ -276,6 +277,29 @@ impl Call {
         chain: Option<&Chain>,
     ) -> Result<Option<Arc<Mirrors>>> {
         Ok(self.new_contact(typed, chain, Timeouts::Short)?.mirrors)
+    }
+
+    /// Returns the mirrors for a task that outlasts the group's versions, and a mirror's faults.
+    pub(crate) fn current_mirrors(&self) -> CurrentMirrors {
+        let call = self.unattended();
+        let last = Mutex::new(None::<Contact>);
+
+        Arc::new(move || {
+            let mut last = lock(&last);
+            if last.as_ref().is_none_or(|contact| contact.at.elapsed() >= CONTACT_INTERVAL) {
+                *last = call.group_contact().map_err(std::io::Error::other)?;
+            }
+            Ok(last
+                .as_ref()
+                .filter(|contact| contact.has_mirrors)
+                .and_then(|contact| contact.mirrors.clone()))
+        })
+    }
+
+    fn group_contact(&self) -> Result<Option<Contact>> {
+        let Some(group) = self.machine.group_file().read()? else { return Ok(None) };
+        let typed = group.address.as_ref().and_then(|text| text.parse().ok());
+        self.new_contact(typed, Some(&group.chain), Timeouts::Short).map(Some)
     }
 
     /// Returns the mirror of a link. A node's web server wants the secret of its private group.

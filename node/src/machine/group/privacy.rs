@@ -3,10 +3,41 @@
 use std::sync::Arc;
 
 use attest::{audience::AdmissionFile, group::Membership, news::Obstacle, ties::Ties};
-use mirror::{Fault, Problem};
+use mirror::{Fault, Mirrors, Problem};
 use trust::group::admission::Admission;
 
-use crate::machine::{Machine, Result, Standing, group::logins, notice::Notice};
+use crate::machine::{
+    Call, Machine, Result, Standing, error::extra::ExtraError, group::logins, notice::Notice,
+};
+
+impl Call {
+    /// Fails unless every mirror of the group demands a login. A push knows only the place of its
+    /// files, and any of the mirrors may serve that place.
+    pub(super) fn check_mirrors_are_guarded(&self) -> Result<()> {
+        self.latest_group()?;
+        let group = self.machine.group_file().read()?;
+        let Some(group) = group.filter(|group| !group.chain.current().terms().mirrors.is_empty())
+        else {
+            return Err(ExtraError::SourcesMayLeak(None).into());
+        };
+        let document = group.chain.current();
+        let listed = &document.terms().mirrors;
+
+        for mirror in listed {
+            if document.secret().is_none() && !logins::covers(&self.machine, mirror)? {
+                return Err(ExtraError::SourcesMayLeak(Some(mirror.clone())).into());
+            }
+        }
+
+        // Having a login does not show that the server asks for it.
+        let typed = group.address.as_ref().and_then(|text| text.parse().ok());
+        let stranger = Mirrors::new(&self.machine.config()?.fetch, typed, listed, Arc::new(drop));
+        match self.block_on_thread(move || stranger.first_unguarded())? {
+            Some(mirror) => Err(ExtraError::SourcesMayLeak(Some(mirror.to_string())).into()),
+            None => Ok(()),
+        }
+    }
+}
 
 impl Machine {
     /// Records whether the group is private (SPEC §24.4). `faults` are those of its mirrors, if they

@@ -10,7 +10,9 @@ use attest::{
     agreement::Agreement, audience::Audience, judgement::TrustState, key::KeyFile, ties::Ties,
 };
 use mirror::{Destination, PushError, diskless, hosting, pages::PagePush, push};
-use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name, output::Output};
+use protocol::{
+    evidence::Evidence, id::NarHash, key::AttesterKey, name::Name, output::Output, release::Release,
+};
 use store::Store;
 use trust::{
     group::{Chain, Document, PackageSet},
@@ -41,6 +43,28 @@ pub enum Archives {
     All,
 }
 
+/// The readers of the sources that a push writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Sources {
+    /// Only the holders of a login.
+    Private,
+    Public,
+}
+
+/// The content of a push.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct PushOptions {
+    pub archives: Option<Archives>,
+    /// Also writes the actions and the sources of shared builds, so that members can repeat them.
+    pub sources: Option<Sources>,
+    /// The key that signs instead of this machine's.
+    pub builder: Option<KeyFile>,
+    /// `true` to write a large archive as several files.
+    pub splits: bool,
+}
+
 /// The result of [`Call::push`].
 pub struct Pushed {
     /// The compressed size of each new archive.
@@ -67,18 +91,19 @@ impl FirstPages {
     }
 }
 
-/// Like [`Call::push`]. With `splits`, a large archive becomes several files.
-pub fn push(
-    call: &Call,
-    place: &Path,
-    archives: Option<Archives>,
-    builder: Option<KeyFile>,
-    splits: bool,
-) -> Result<Pushed> {
-    match call.request.feeds {
-        Feeds::Whole => call.write_mirror(place, archives, builder, splits),
-        Feeds::Excerpts => call.with_whole_feeds().write_mirror(place, archives, builder, splits),
+/// Like [`Call::push`], with all options.
+pub fn push(call: &Call, place: &Path, options: PushOptions) -> Result<Pushed> {
+    let call = match call.request.feeds {
+        Feeds::Whole => call.clone(),
+        Feeds::Excerpts => call.with_whole_feeds(),
+    };
+    if options.sources == Some(Sources::Private) {
+        call.check_mirrors_are_guarded()?;
     }
+
+    let pushed = call.write_mirror(place, options)?;
+    call.machine.written().note(place);
+    Ok(pushed)
 }
 
 /// Returns the destination of the last `--push`, unless the group has no mirror any more.
@@ -117,23 +142,18 @@ pub fn write_page(call: &Call, place: &Path, page: String) -> Result<()> {
 
 impl Call {
     /// Updates a mirror. `builder` is a key from [`Machine::create_builder`]. It signs the shared
-    /// builds instead of this machine's key.
+    /// builds and the releases instead of this machine's key.
     pub fn push(
         &self,
         place: &Path,
         archives: Option<Archives>,
         builder: Option<KeyFile>,
     ) -> Result<Pushed> {
-        push(self, place, archives, builder, false)
+        push(self, place, PushOptions { archives, builder, ..PushOptions::default() })
     }
 
-    fn write_mirror(
-        &self,
-        place: &Path,
-        archives: Option<Archives>,
-        builder: Option<KeyFile>,
-        splits: bool,
-    ) -> Result<Pushed> {
+    fn write_mirror(&self, place: &Path, options: PushOptions) -> Result<Pushed> {
+        let PushOptions { archives, sources, builder, splits } = options;
         let is_public = || Audience::read(self.machine.home()) == Audience::Everyone;
         let public_version = self.machine.group()?.filter(|_| is_public());
         let default = (!self.machine.config()?.network.peers_only).then_some(Archives::Outputs);
@@ -166,13 +186,8 @@ impl Call {
         let pages =
             self.first_pages(&store, group.as_ref().filter(|_| archives != Archives::None))?;
         let bytes_max = if builder.is_some() { COPIED_BYTES_MAX } else { usize::MAX };
-        // The destination may be a mirror from the time when the group was public.
-        if let Some(current) = chain.map(Chain::current)
-            && !is_public()
-            && (!self.machine.has_guarded_mirror(current)?
-                || public_version.is_some_and(|old| old != *current))
-        {
-            return Err(ExtraError::PushMayLeak.into());
+        if let Some(chain) = chain.filter(|_| !is_public()) {
+            self.machine.check_private_push(chain.current(), public_version.as_ref())?;
         }
         let member = signer.as_ref().and_then(|key| match builder {
             Some(_) => trust.voters().name_of(&key.attester()).cloned(),
@@ -184,8 +199,10 @@ impl Call {
         let handles = (to.clone(), store.clone(), self.machine.cache().clone());
         let write = move || -> Result<Pushed, PushError> {
             let (to, store, cache) = handles;
-            let archives =
-                mirror::push::archives_or_parts(&to, &store, &Vec::from_iter(nars), splits)?;
+            let mut archives = push::archives_or_parts(&to, &store, &Vec::from_iter(nars), splits)?;
+            if sources.is_some() {
+                archives.extend(mirror::actions::push(&to, &store, splits)?);
+            }
             pages.write(&to, &store)?;
             hosting::protect_from_git(&to)?;
             membership.iter().try_for_each(|membership| push::documents(&to, &membership.chain))?;
@@ -198,9 +215,10 @@ impl Call {
             }
             Ok(Pushed { archives, signed, group, releases })
         };
-        let pushed = self.block_on_thread(write)??;
+        let mut pushed = self.block_on_thread(write)??;
 
         if let Some(key) = home_key {
+            self.sign_releases_at_home(&store, &to, &key, &mut pushed)?;
             self.sign_results_at_home(&store, &to, key)?;
         }
         if let (Some(group), Some(member), Some(key)) = (&pushed.group, &member, &signer) {
@@ -246,6 +264,45 @@ impl Call {
                 (published.signed.statement().attester, published.release.name.clone())
             })
             .collect())
+    }
+
+    /// Signs with a job's key the releases that `publish` has signed with the key of the job's store,
+    /// which nobody knows.
+    fn sign_releases_at_home(
+        &self,
+        store: &Arc<Store>,
+        home: &Arc<Destination>,
+        key: &KeyFile,
+        pushed: &mut Pushed,
+    ) -> Result<()> {
+        for release in self.published_here(store)? {
+            let (to, store, signer, signed) =
+                (home.clone(), store.clone(), key.clone(), release.clone());
+            let count = self
+                .block_on_thread(move || diskless::sign_release(&to, &store, &signer, signed))??;
+
+            let Release { name, version, package, .. } = release;
+            pushed.signed +=
+                count.ok_or(ExtraError::ReleaseTaken { name: name.clone(), version })?;
+            if package.is_some() {
+                pushed.releases.push((key.attester(), name));
+            }
+        }
+        pushed.releases.dedup();
+        Ok(())
+    }
+
+    /// Returns the valid releases from [`Call::publish`]. A feed also has other kinds, which have no pin.
+    fn published_here(&self, store: &Arc<Store>) -> Result<Vec<Release>> {
+        let trust = self.judgement(store, Some("local-only".into()))?;
+        let own =
+            self.machine.releases(&trust, &Name::new(SELF).expect("the name is valid"), None)?;
+
+        let pinned = store.pins()?.into_keys().filter_map(|pin| {
+            let (name, version) = pin.strip_prefix("release/")?.split_once('@')?;
+            own.get(&name.parse().ok()?, Some(&version.parse().ok()?))
+        });
+        Ok(pinned.map(|published| published.release.clone()).collect())
     }
 
     /// Adds the feeds of all voters to the site in `directory`.
@@ -339,6 +396,14 @@ impl Call {
 }
 
 impl Machine {
+    /// Fails if the destination may be a mirror from the time when the group was public.
+    fn check_private_push(&self, current: &Document, last_public: Option<&Document>) -> Result<()> {
+        if !self.has_guarded_mirror(current)? || last_public.is_some_and(|old| old != current) {
+            return Err(ExtraError::PushMayLeak.into());
+        }
+        Ok(())
+    }
+
     /// Returns `false` if a private group has no mirror, or only the web servers of its nodes.
     fn has_guarded_mirror(&self, group: &Document) -> Result<bool> {
         for mirror in &group.terms().mirrors {

@@ -8,7 +8,6 @@ use std::{
 };
 
 use attest::judgement::TrustState;
-use eval::Evaluation;
 use futures::{StreamExt as _, stream};
 use net::control::NodeClient;
 use protocol::{
@@ -23,11 +22,9 @@ use super::divergence::{Build, Comparer};
 use crate::{
     machine::{
         Call, Result,
-        notice::Notice,
         votes::{listings, packages::JudgedPackage},
     },
     namesake::{Maker, Namesake},
-    realise::Realised,
 };
 
 /// Number of this machine's latest builds that are searched.
@@ -207,32 +204,4 @@ fn earlier_build(
         }
     }
     Ok(None)
-}
-
-impl Call {
-    /// Tells why the roots of a finished build were executed, if earlier builds have their names.
-    pub(crate) fn explain_repetition(
-        &self,
-        store: &Arc<Store>,
-        evaluation: &Evaluation,
-        realised: &Realised,
-    ) -> Result<()> {
-        let producers = BTreeMap::new();
-        let comparer =
-            Comparer { call: self, store, evaluation, node: None, producers, download_max: 0 };
-        let mut executed = evaluation.roots.iter().filter_map(|root| {
-            let (action, _) = realised.roots.get(&root.derivation)?;
-            realised.executed.contains(action).then_some((&root.name, *action))
-        });
-        // One root is enough, because the search reads many builds, and the others often follow it.
-        let Some((name, action)) = executed.next() else { return Ok(()) };
-        let Some(built) = earlier_build(store, name, Some(action))? else { return Ok(()) };
-        let causes = comparer.compare(Build::Action(built.action), Build::Action(action), name)?;
-        if !causes.is_empty() {
-            let maker = Maker::Own { finished: built.finished };
-            let namesake = Namesake { name: name.clone(), action: built.action, maker, causes };
-            self.machine.tell(Notice::BuiltAgain(&namesake));
-        }
-        Ok(())
-    }
 }

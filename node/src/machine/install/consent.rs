@@ -54,13 +54,17 @@ impl Route<'_> {
     }
 
     fn access(self, name: &Name, from: &Selection, permission: impl Display) -> Request {
-        let question = format!("`{name}` may {permission}");
+        let question = access_question(name, &permission);
         let record = match self {
             Self::Pins(_) => question.clone(),
             Self::Shell => format!("in a shell, {:?} may {permission}", from.attribute),
         };
         Request { question: Some(question), record }
     }
+}
+
+pub(super) fn access_question(command: &Name, permission: impl Display) -> String {
+    format!("`{command}` may {permission}")
 }
 
 impl Consent {

@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use access::Access;
 use eval::BUILD_FILE;
 use platform::paths::Real as _;
 use protocol::name::Name;
@@ -18,18 +19,19 @@ use crate::{
         BuildOptions, Call, InstallPlan, Machine, Project, Result,
         error::extra::ExtraError,
         install::{
-            consent::{Consent, Route, approvals},
+            consent::{Consent, Route, access_question, approvals},
             pin_changes,
             tool_sets::ToolSets,
         },
         notice::Notice,
+        package_name::PackageName,
         votes::{
             listings::{Listing, Place},
             programs,
         },
     },
     set_updates::{ChangeKind, PackageChange, Versions, compare_versions},
-    tools::{FILE, Fault, Source, Stored, Tool, Tools, files, nearest, worktrees},
+    tools::{FILE, Fault, Source, Stored, Tool, Tools, declared, files, nearest, worktrees},
 };
 
 /// The changes to the pins that the user has asked for.
@@ -107,6 +109,12 @@ pub fn find(changes: &Changes) -> io::Result<Option<Stored>> {
 }
 
 pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan> {
+    for text in &changes.add {
+        if let Ok(PackageName::Release(_) | PackageName::Link(_)) = PackageName::parse(text, None) {
+            return Err(ExtraError::PinnedRelease(text.clone()).into());
+        }
+    }
+
     let pinned = old.iter().flat_map(Stored::all).map(|tool| tool.source.clone());
     let sets = ToolSets::new(call, pinned.collect())?;
     let mut tools = match &old {
@@ -114,6 +122,7 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
         None => Tools {
             directory: own_checkout().map_or_else(env::current_dir, Ok)?.real()?,
             tools: BTreeMap::new(),
+            access: BTreeMap::new(),
         },
     };
     let sources = choose_sources(call, &sets, old.as_ref(), changes, &mut tools)?;
@@ -140,6 +149,16 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
     let route = Route::Pins(&tools.directory);
     let mut consent = Consent::new(&call.machine, route, &install, is_typed)?;
     foreign_sets.into_iter().for_each(|request| consent.add(&tools.directory, request));
+    for (command, access) in &tools.access {
+        if !kept.contains_key(command) && install.commands().all(|(name, _)| name != command) {
+            call.machine.tell(Notice::AccessWithoutTool(command));
+            continue;
+        }
+        for permission in access {
+            consent.add(&tools.directory, access_question(command, permission));
+        }
+    }
+
     let requests = consent.questions(&call.machine)?;
     Ok(Plan { requests, old, tools, sources, kept, install, consent })
 }
@@ -245,6 +264,7 @@ pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Applied>
     };
     consent.grant(&call.machine)?;
     profile.keep(&tools.directory, &tools.generation(), programs)?;
+    profile.declare(&tools.generation(), &tools.access)?;
     profile.remember_cache(call.machine.cache().directory());
     let written = if is_stored { Vec::new() } else { files::write(&tools, old.as_ref())? };
     Ok(Applied { moved: moved_tools(&before, &tools.tools), tools, written })
@@ -258,6 +278,28 @@ fn moved_tools(old: &BTreeMap<String, Tool>, new: &BTreeMap<String, Tool>) -> Ve
     let mut changes = compare_versions(&before, &after, |name| old[name].nar != new[name].nar);
     changes.retain(|package| package.change == ChangeKind::Changed);
     changes
+}
+
+/// Changes the access that a project declares for one of its active tools. The user has typed the
+/// change, so the tools stay active without a question.
+pub fn declare(
+    call: &Call,
+    tools: &Tools,
+    command: &Name,
+    change: impl Fn(&mut Access),
+) -> Result<()> {
+    declared::change(&tools.directory, command, &change)?;
+
+    let mut typed = Access::new();
+    change(&mut typed);
+    let requests = typed.iter().map(|permission| access_question(command, permission));
+    call.machine.profile()?.approve(&tools.directory, requests.collect())?;
+
+    let plan = plan(call, Stored::find()?, &Changes::default())?;
+    if plan.requests.is_empty() {
+        apply(call, plan, &BuildOptions::default())?;
+    }
+    Ok(())
 }
 
 /// Withdraws the approval of a project in all its worktrees, and removes their commands.

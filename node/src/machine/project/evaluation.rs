@@ -39,6 +39,7 @@ impl Call {
             Some(name)
                 if mode == Mode::Build
                     && error.is_missing()
+                    && self.request.commit.is_none()
                     && self.machine.is_set(&request.root) =>
             {
                 self.unknown_package(&request.root, name, error)

@@ -1,11 +1,16 @@
 //! Provides the files of commits, for Git dependencies and for the sources of foreign files.
 
+use std::path::Path;
+
 use eval::{Request, checkout::Wanted};
 use fetch::git;
-use local::tree::{self, Tree};
+use local::tree::{self, Packed, Tree};
 use platform::paths::Real as _;
 
-use crate::machine::{Call, Error, Result, notice::Notice, purpose::Authorship};
+use crate::{
+    archives::files,
+    machine::{Call, Error, Result, notice::Notice, purpose::Authorship},
+};
 
 impl Call {
     /// Returns a commit with its files. Fetches them unless they are in the cache.
@@ -30,6 +35,21 @@ impl Call {
         Ok((commit, tree))
     }
 
+    /// Reports the rules in a commit's `.gitattributes` files that would give a clone other files.
+    pub(crate) fn report_ignored_attributes(&self, commit: &Tree) -> Result<()> {
+        let packed = Packed::from_path(self.machine.cache(), &commit.path, &[])?;
+        let settings =
+            files(&packed.archive).filter(|(path, _)| Path::new(path).ends_with(".gitattributes"));
+        let text = String::from_iter(settings.map(|(_, content)| String::from_utf8_lossy(content)));
+
+        for rule in ["eol=crlf", "filter=lfs", "working-tree-encoding"] {
+            if text.contains(rule) {
+                self.machine.tell(Notice::IgnoredGitAttribute(rule));
+            }
+        }
+        Ok(())
+    }
+
     /// Adds the commit that an evaluation lacks to its request. Returns any other error.
     pub(super) fn supply_commit(
         &self,
@@ -40,7 +60,7 @@ impl Call {
             Wanted::from_error(&error).filter(|wanted| !request.sets.contains_key(&wanted.key()));
         let wanted = wanted.ok_or(Error::Eval(error))?;
         let may_read_private = match self.request.authorship {
-            Authorship::Own => !self.machine.cache().has_tree_with(&request.root),
+            Authorship::Own => self.request.commit.is_some() || !self.machine.is_set(&request.root),
             Authorship::Foreign(_) => false,
             Authorship::Confidant(_) => true,
         };

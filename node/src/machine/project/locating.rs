@@ -143,7 +143,11 @@ impl Call {
     }
 
     /// Returns the canonical root directory, and the file to evaluate relative to it.
-    fn locate(&self, project: &Project, is_everything: bool) -> Result<(PathBuf, PathBuf)> {
+    pub(crate) fn locate(
+        &self,
+        project: &Project,
+        is_everything: bool,
+    ) -> Result<(PathBuf, PathBuf)> {
         let canonical = |path: &Path| {
             path.real().map_err(|source| ProjectError::Unreadable { path: path.into(), source })
         };
@@ -157,6 +161,12 @@ impl Call {
         };
         let Ok(relative) = file.strip_prefix(&root) else {
             return Err(ProjectError::OutsideRoot { file, root }.into());
+        };
+        let root = match &self.request.commit {
+            Some(revision) if !self.machine.is_set(&root) => {
+                self.committed_root(&root, relative, revision)?
+            }
+            _ => root,
         };
         Ok((root, platform::paths::with_slashes(relative).into()))
     }

@@ -42,9 +42,10 @@ impl Call {
         let mut opened = None;
         let mut nodes = Vec::new();
         for _ in 0..ROUNDS_MAX {
-            let mut evaluation = match eval::evaluate_cached(
+            let mut evaluation = match eval::evaluate_project(
                 &self.machine.workers,
                 self.machine.cache(),
+                Some(self.machine.written()),
                 request,
                 trace,
             ) {

@@ -77,21 +77,34 @@ pub fn project_name(directory: &Path) -> Name {
 }
 
 /// Returns the build file for the sources in a directory, or `None` if it has none. Unless the call
-/// is for a foreign source, Cargo may write a missing lock file.
-pub fn derive(call: &Call, directory: &Path, name: &Name) -> Result<Option<Setup>> {
+/// is for a foreign source, Cargo may write a missing lock file. `inside` is the directory of the Cargo
+/// package that the user has chosen.
+pub fn derive(
+    call: &Call,
+    directory: &Path,
+    inside: Option<&str>,
+    name: &Name,
+) -> Result<Option<Setup>> {
     let Ok(directory) = &directory.real() else { return Ok(None) };
     let template = template::for_sources(directory, name);
     let kind = template.as_ref().map(|template| template.kind);
     let mut remarks = Vec::new();
     // The crates of a repository for npm are usually in subdirectories.
-    if matches!(kind, Some(Kind::Cargo | Kind::Npm)) || kind.is_none() && is_repository(directory) {
+    if inside.is_some()
+        || matches!(kind, Some(Kind::Cargo | Kind::Npm))
+        || kind.is_none() && is_repository(directory)
+    {
         let snapshot = Snapshot::new(call, directory)?;
-        if let Some(modules) = modules::choose(call, snapshot, kind, &mut remarks)? {
+        if let Some(modules) = modules::choose(call, snapshot, kind, inside, &mut remarks)? {
             let text = template::with_imports(&modules.text);
             let attribute = modules.attribute;
             return Ok(Some(Setup { text, product: modules.product, attribute, remarks }));
         }
     }
+    if matches!(kind, None | Some(Kind::Npm)) {
+        check_npm_files(directory)?;
+    }
+
     let Some(template) = template else { return Ok(None) };
     let (product, function) = match template.kind {
         Kind::Cargo => (Product::CargoPrograms, "rust.workspace"),
@@ -101,10 +114,10 @@ pub fn derive(call: &Call, directory: &Path, name: &Name) -> Result<Option<Setup
     };
     remarks.insert(0, Remark::Project { function, file: template.file });
     remarks.extend((template.kind == Kind::CWithoutMain).then_some(Remark::NoMain));
-    let setup =
+    let mut setup =
         Setup { text: template::with_imports(&template.text), product, attribute: None, remarks };
     if product == Product::Bundle {
-        check_refusal(call, directory, &setup)?;
+        setup.remarks.extend(check_refusal(call, directory, &setup)?);
     }
     Ok(Some(setup))
 }
@@ -114,12 +127,36 @@ fn is_repository(directory: &Path) -> bool {
     [".git", ".gitignore"].iter().any(|name| directory.join(name).exists())
 }
 
-/// Fails if the build function refuses the project before it needs a download.
-fn check_refusal(call: &Call, directory: &Path, setup: &Setup) -> Result<()> {
-    match call.with_purpose(Purpose::Describe).evaluate_request(&request(call, directory, setup)?) {
-        Err(refusal @ Error::Eval(_)) => Err(refusal),
-        _ => Ok(()),
+/// Fails if the build function refuses the project before it needs a download. If it only asks for a
+/// field, the user needs the build file to put that in, and gets a remark instead.
+fn check_refusal(call: &Call, directory: &Path, setup: &Setup) -> Result<Option<Remark>> {
+    let trial =
+        call.with_purpose(Purpose::Describe).evaluate_request(&request(call, directory, setup)?);
+    let Err(Error::Eval(refusal)) = trial else { return Ok(None) };
+
+    let cause = refusal.fault.to_string();
+    if cause.contains("set `") && call.request.authorship.publisher().is_none() {
+        return Ok(Some(Remark::Unfinished { cause }));
     }
+    Err(Error::Eval(refusal))
+}
+
+/// Fails for a file of npm that is no JSON. The error of an evaluation would not say which it is.
+fn check_npm_files(directory: &Path) -> Result<()> {
+    for name in ["package.json", "npm-shrinkwrap.json", "package-lock.json"] {
+        let path = directory.join(name);
+        if path.symlink_metadata().is_ok_and(|metadata| metadata.is_file())
+            && let Some(text) = document::read(&path, FILE_BYTES_MAX)?
+            && let Err(error) = serde_json::from_str::<serde::de::IgnoredAny>(&text)
+        {
+            let message = format!(
+                "line {} of `{name}` is not valid JSON; repair that file, or use a commit in which it is intact",
+                error.line()
+            );
+            return Err(Error::Eval(eval::Fault::Runtime { message, hint: None }.into()));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the request that evaluates a copy of a directory with this build file.

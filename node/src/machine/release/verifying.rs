@@ -19,7 +19,6 @@ use std::{
 
 use eval::{BUILD_FILE, Evaluation, Mode, Request};
 use fetch::git;
-use local::tree::{Packed, Tree};
 use platform::paths::Real as _;
 use protocol::{name::Name, output::Output};
 use sha2::{Digest as _, Sha256};
@@ -34,7 +33,6 @@ pub use self::{
 };
 use self::{copies::Copies, graph::Graph};
 use crate::{
-    archives::files,
     machine::{
         BuildOptions, Call, Error, Found, Project, ProjectError, Result, label,
         notice::Notice,
@@ -133,7 +131,7 @@ fn derive(call: &Call, root: &Path, source: &str) -> Result<Option<(Request, Str
     }
     let repository = source.split('#').next().unwrap_or_default().trim_end_matches(".git");
     let name = setup::project_name(Path::new(repository));
-    let Some(setup) = setup::derive(call, root, &name)? else { return Ok(None) };
+    let Some(setup) = setup::derive(call, root, None, &name)? else { return Ok(None) };
     call.machine.tell(Notice::DerivedBuildFile(&setup));
     Ok(Some((setup::request(call, root, &setup)?, setup.text)))
 }
@@ -222,7 +220,7 @@ fn open(call: &Call, check: &Check<'_>) -> Result<(PathBuf, String)> {
                 is_foreign: false,
                 has_foreign_submodules: !check.reads_private_git,
             })?;
-            report_ignored_attributes(call, &tree)?;
+            call.report_ignored_attributes(&tree)?;
             (real(&tree.path)?, format!("{}#{commit}", git::shown(url)))
         }
     };
@@ -230,20 +228,6 @@ fn open(call: &Call, check: &Check<'_>) -> Result<(PathBuf, String)> {
         root if root.starts_with(&top) => Ok((root, shown)),
         file => Err(ProjectError::OutsideRoot { file, root: top }.into()),
     }
-}
-
-/// Reports the rules in a commit's `.gitattributes` files that would give a clone other files.
-fn report_ignored_attributes(call: &Call, commit: &Tree) -> Result<()> {
-    let packed = Packed::from_path(call.machine.cache(), &commit.path, &[])?;
-    let settings =
-        files(&packed.archive).filter(|(path, _)| Path::new(path).ends_with(".gitattributes"));
-    let text = String::from_iter(settings.map(|(_, content)| String::from_utf8_lossy(content)));
-    for rule in ["eol=crlf", "filter=lfs", "working-tree-encoding"] {
-        if text.contains(rule) {
-            call.machine.tell(Notice::IgnoredGitAttribute(rule));
-        }
-    }
-    Ok(())
 }
 
 /// Returns the project's pins. Warns of each set that is not Assize's own, since it chooses the

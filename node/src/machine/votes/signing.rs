@@ -86,7 +86,8 @@ impl Call {
         self.machine.check_confined()?;
         let reach = if node.is_some() { Reach::Peers } else { Reach::Offline };
         let attester = self.attester(self.machine.unlocked_key()?, reach);
-        Ok(Rebuilder::new(self.machine.builder(store), node, attester, limits))
+        Ok(Rebuilder::new(self.machine.builder(store), node, attester, limits)
+            .with_mirrors(self.current_mirrors()))
     }
 }
 

@@ -73,7 +73,7 @@ fn record<'v>(view: &View<'v>, name: &Name) -> Option<&'v Record> {
 pub(super) fn table(view: &View<'_>, has_numbers: bool) -> Markup {
     let has_numbers = has_numbers && view.survey.is_some();
     let row = |(name, standing): (&Name, &BuilderStanding)| {
-        let as_of = view.board.judgement.voters().as_of(name);
+        let as_of = view.board.last_signatures.get(name).copied().flatten();
         html! {
             td { a href={ "/attesters/" (name.as_str()) } { (Plain(name.as_str())) } }
             td { (page::line(&standing.line())) }

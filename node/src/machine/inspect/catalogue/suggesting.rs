@@ -44,6 +44,16 @@ impl Call {
                     Instead::Newer
                 }
             }
+            _ if let Ok(Some(group)) = self.machine.group()
+                && self
+                    .machine
+                    .builtin
+                    .files
+                    .in_cache(self.machine.cache())
+                    .is_ok_and(|builtin| has(&builtin)) =>
+            {
+                Instead::Builtin(group.terms().name.clone())
+            }
             Error::Eval(error) => {
                 Instead::Spelling(error.hint().filter(|hint| hint.ends_with('?')))
             }

@@ -154,11 +154,16 @@ pub(super) fn find(
     call: &Call,
     snapshot: &mut Snapshot,
     outline: &Outline,
+    inside: Option<&str>,
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Candidate>> {
     let mut candidates = Vec::new();
-    let all = modules::candidates(outline).map_err(io::Error::other)?;
-    let is_alone = all.iter().filter(|module| module.is_library).count() == 1;
+    let all = match inside {
+        Some(directory) => modules::candidate_in(outline, directory).map(|module| vec![module]),
+        None => modules::candidates(outline),
+    };
+    let all = all.map_err(io::Error::other)?;
+    let is_alone = inside.is_none() && all.iter().filter(|module| module.is_library).count() == 1;
     for module in all {
         let script =
             scripts::find(snapshot, Tool::Cargo, &module, is_alone).filter(|_| module.is_library);

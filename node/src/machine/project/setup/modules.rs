@@ -49,20 +49,28 @@ impl Invocation {
     }
 }
 
-/// Returns `None` if the project has only ordinary programs, or no package at all.
+/// Returns `None` if the project has only ordinary programs, or no package at all. `inside` is the
+/// directory of the one package that the user has chosen.
 pub(super) fn choose(
     call: &Call,
     mut snapshot: Snapshot,
     kind: Option<Kind>,
+    inside: Option<&str>,
     remarks: &mut Vec<Remark>,
 ) -> Result<Option<Modules>> {
     let archive = snapshot.archive();
     let outline =
         Outline::of_archive(archive.index(), archive.bytes()).map_err(io::Error::other)?;
-    let all = candidates::find(call, &mut snapshot, &outline, remarks)?;
+    let all = candidates::find(call, &mut snapshot, &outline, inside, remarks)?;
     // Beside a program or JavaScript, a `cdylib` without any sign is probably for native code.
     let has_programs = cargo_plan::modules::has_programs(&outline).unwrap_or(false);
-    let least = if has_programs || kind == Some(Kind::Npm) { Signs::Weak } else { Signs::None };
+    let least = if inside.is_some() {
+        Signs::Against
+    } else if has_programs || kind == Some(Kind::Npm) {
+        Signs::Weak
+    } else {
+        Signs::None
+    };
     let needed = all.iter().map(Candidate::signs).max().unwrap_or(least).max(least);
     let (mut chosen, others): (Vec<_>, Vec<_>) =
         all.iter().partition(|candidate| candidate.signs() >= needed);
@@ -86,7 +94,8 @@ pub(super) fn choose(
     }
     let left_out = others.iter().filter(|other| other.module.is_library);
     remarks.extend(left_out.map(|other| Remark::LeftOut { package: other.module.name.clone() }));
-    let names_packages = all.len() > 1 || all.iter().any(|one| !one.module.is_library);
+    let names_packages =
+        inside.is_some() || all.len() > 1 || all.iter().any(|one| !one.module.is_library);
     Ok(value(&invocations, names_packages))
 }
 
@@ -101,7 +110,7 @@ fn value(invocations: &[Invocation], names_packages: bool) -> Option<Modules> {
     }
     let field = |invocation: &Invocation| {
         let text = invocation.text(names_packages).replace('\n', "\n  ");
-        format!("  {}: {text},\n", quoted(&invocation.attribute))
+        format!("  {}: {text},\n", crate::template::field(&invocation.attribute))
     };
     let text = format!("{{\n{}}}\n", String::from_iter(invocations.iter().map(field)));
     Some(Modules { text, product, attribute: Some(first.attribute.clone()) })
@@ -167,7 +176,11 @@ fn commands(
     }
     let Some(script) = scripts::find(snapshot, Tool::WasmPack, &candidate.module, is_alone) else {
         let host = if candidate.module.is_library { USUAL_HOST } else { "web" };
-        remarks.push(Remark::UsualHost { package, host });
+        remarks.push(Remark::UsualHost { package: package.clone(), host });
+        remarks.extend(
+            scripts::with_bindings(snapshot)
+                .map(|file| Remark::UnreadScript { package: package.clone(), file }),
+        );
         return only(host);
     };
     let hosts = script.commands.iter().map(|command| command.target.clone()).collect();

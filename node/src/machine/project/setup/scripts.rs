@@ -76,6 +76,15 @@ pub(super) fn find(
     })
 }
 
+/// Returns the scripts that run wasm-bindgen or wasm-pack, with whichever options.
+pub(super) fn with_bindings(snapshot: &Snapshot) -> impl Iterator<Item = String> {
+    snapshot.paths().filter(|path| is_script(path)).filter(|path| {
+        let text = snapshot.read(path).unwrap_or_default();
+        let mut lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+        lines.any(|line| line.contains("wasm-bindgen ") || line.contains("wasm-pack build"))
+    })
+}
+
 fn is_script(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or_default().to_lowercase();
     ["config.toml", "justfile", "makefile", "makefile.toml", "package.json"]

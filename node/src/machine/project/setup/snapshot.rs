@@ -33,7 +33,11 @@ impl Snapshot {
         // A module of a crate may also be called `target`, so only the top one is left out.
         let mut exclude =
             Vec::from_iter(["target", "**/node_modules"].into_iter().flat_map(Glob::new));
-        exclude.extend(Checkout::new(directory).omitted(directory, &exclude)?);
+        exclude.extend(
+            Checkout::new(directory)
+                .without(Some(call.machine.written()))
+                .omitted(directory, &exclude)?,
+        );
         call.machine.create_home()?;
         let packed = Packed::from_path(call.machine.cache(), directory, &exclude)?;
         Ok(Self { directory: directory.into(), packed, untracked_locks: Vec::new() })

@@ -6,13 +6,12 @@ use protocol::nar::Node;
 use store::{Archive, Store};
 
 use super::{
-    npm::Manifest,
-    sha256,
-    subject::{Entry, Files, Form, Subject, text},
+    npm, sha256,
+    subject::{Entry, Files, Form, Subject, is_packed, text},
 };
 use crate::{
     archives::files,
-    machine::{PackageError, RequestedOutput, Result},
+    machine::{PackageError, RequestedOutput, Result, error::extra::ExtraError},
 };
 
 /// The first bytes of a module or a component.
@@ -69,6 +68,7 @@ pub(super) fn find(
         archives.push(store.open_nar(&output.nar)?);
     }
     let mut found: Option<Counterpart> = None;
+    let has_brotli = path.extension().is_some_and(|extension| extension == "br");
     let mut path = path.to_owned();
     for form in &subject.forms {
         let parts = outputs.iter().zip(&archives);
@@ -78,28 +78,45 @@ pub(super) fn find(
         if let Some((output, part)) = part
             && !found.as_ref().is_some_and(Counterpart::is_equal)
         {
-            found = Some(counterpart(output.clone(), part, form.clone()));
+            found = Some(counterpart(output.clone(), part, form.clone())?);
         }
         path.set_extension("");
         if path.extension().is_some_and(|extension| extension == "tar") {
             path.set_extension("");
         }
     }
-    Ok(found.ok_or(PackageError::NoOutputs)?)
+    let found = found.ok_or(PackageError::NoOutputs)?;
+    // Packed bytes differ from the built ones in any case, which says nothing about their content.
+    if let [Form::File(content)] = &subject.forms[..]
+        && (has_brotli || is_packed(content))
+        && !found.is_equal()
+        && !found.path.ends_with(".br")
+        && !matches!(&found.expected, Form::File(built) if is_packed(built))
+    {
+        return Err(ExtraError::NotUnpacked.into());
+    }
+    Ok(found)
 }
 
-fn counterpart(output: RequestedOutput, part: Part, found: Form) -> Counterpart {
+fn counterpart(output: RequestedOutput, part: Part, found: Form) -> Result<Counterpart> {
     let Part { path, form: mut expected, .. } = part;
     let mut omitted = Vec::new();
     if let (Form::Files(built), Form::Files(given)) = (&mut expected, &found)
-        && let Some(manifest) = Manifest::find(built)
+        && built.keys().any(|path| !given.contains_key(path))
     {
-        let is_left_out = |path: &Vec<u8>, _: &mut Entry| {
-            !given.contains_key(path) && manifest.leaves_out(&text(path))
+        let left_out = match npm::left_out(built) {
+            Ok(paths) => paths,
+            // A changed or an added file is a difference, whatever npm would have packed.
+            Err(_) if given.iter().any(|(path, entry)| built.get(path) != Some(entry)) => {
+                BTreeSet::new()
+            }
+            Err(npm::UnknownPattern(pattern)) => return Err(ExtraError::NpmPattern(pattern).into()),
         };
-        omitted.extend(built.extract_if(.., is_left_out).map(|(path, _)| text(&path)));
+        let absent = built
+            .extract_if(.., |path, _| !given.contains_key(path) && left_out.contains(&text(path)));
+        omitted.extend(absent.map(|(path, _)| text(&path)));
     }
-    Counterpart { output, path, expected, found, omitted }
+    Ok(Counterpart { output, path, expected, found, omitted })
 }
 
 fn best(archive: &Archive, form: &Form, subject_path: &Path) -> Option<Part> {

@@ -1,54 +1,198 @@
 //! Decides which files of a directory `npm pack` leaves out.
+//!
+//! A verifier need not have npm, and must not run it on a foreign package. Its rules resemble those of
+//! Git, but have many exceptions, so the tests compare this module with the real program.
 
-use protocol::glob::Glob;
-use serde::Deserialize;
+mod rules;
+#[cfg(test)]
+mod tests;
 
-use super::subject::{Entry, Files};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The files that npm never packs.
-const NEVER_PACKED: [&str; 4] = [".gitignore", ".npmignore", ".npmrc", "package-lock.json"];
+use serde_json::Value;
 
-/// The beginnings of the names that npm always packs from the top of a package.
-const ALWAYS_PACKED: [&str; 4] = ["package.json", "readme", "license", "licence"];
+use self::rules::Rule;
+pub(super) use self::rules::UnknownPattern;
+use super::subject::{Entry, Files, text};
 
-#[derive(Deserialize)]
-pub(super) struct Manifest {
-    files: Option<Vec<String>>,
-    main: Option<String>,
-}
+/// The litter of editors and of version control, in each directory.
+const LITTER: &str = "*.orig .*.swp ._* .DS_Store .git .gitignore .hg .npmignore .npmrc .svn CVS npm-debug.log \
+    /.lock-wscript /.wafpickle-* /archived-packages/** /build/config.gypi **/{.git,.hg,.svn,CVS}/**";
 
-impl Manifest {
-    /// Returns `None` unless the files are a package for npm.
-    pub(super) fn find(files: &Files) -> Option<Self> {
-        serde_json::from_slice(files.get(&b"package.json"[..]).and_then(Entry::content)?).ok()
+/// The rules that `files` cannot override.
+const FIXED: &str = "!/package.json !/{copying,licence,license,readme} !/{copying,licence,license,readme}.*[!~$] \
+    .npmrc /.git /bun.lockb /package-lock.json /pnpm-lock.yaml /yarn.lock";
+
+/// Returns nothing unless the files are a package for npm.
+pub(super) fn left_out(files: &Files) -> Result<BTreeSet<String>, UnknownPattern> {
+    let contents =
+        files.iter().filter_map(|(path, entry)| Some((text(path), Entry::content(entry)?)));
+    let mut package = Package {
+        files: contents.collect(),
+        manifest: Value::Null,
+        levels: Vec::new(),
+        packed: BTreeSet::new(),
+    };
+    match package.read("package.json").map(|text| serde_json::from_str(&text)) {
+        Some(Ok(manifest)) => package.manifest = manifest,
+        _ => return Ok(BTreeSet::new()),
     }
 
-    pub(super) fn leaves_out(&self, path: &str) -> bool {
-        if NEVER_PACKED.contains(&path.rsplit('/').next().unwrap_or_default()) {
-            return true;
+    package.visit("", true)?;
+    Ok(files.keys().map(|path| text(path)).filter(|path| !package.packed.contains(path)).collect())
+}
+
+struct Package<'f> {
+    /// The regular files. npm packs no symlink.
+    files: BTreeMap<String, &'f [u8]>,
+    manifest: Value,
+    /// The directories from the top down to the one that is being visited.
+    levels: Vec<Level>,
+    packed: BTreeSet<String>,
+}
+
+struct Level {
+    /// Empty, or ends with a slash.
+    directory: String,
+    /// The last rule that matches decides.
+    rules: Vec<Rule>,
+    /// `false` if the directory is visited only for some files in it. Its rules then add no others.
+    is_wanted: bool,
+}
+
+impl Package<'_> {
+    fn read(&self, path: &str) -> Option<String> {
+        self.files.get(path).map(|content| protocol::text::decode_lossy(content).into())
+    }
+
+    fn below<'p>(&'p self, directory: &'p str) -> impl Iterator<Item = &'p str> {
+        self.files
+            .range(directory.to_owned()..)
+            .map(|(path, _)| path.as_str())
+            .take_while(move |path| path.starts_with(directory))
+    }
+
+    fn visit(&mut self, directory: &str, is_wanted: bool) -> Result<(), UnknownPattern> {
+        let patterns = self.patterns(directory);
+        let rules =
+            patterns.iter().map(|pattern| Rule::parse(pattern)).collect::<Result<_, _>>()?;
+        self.levels.push(Level { directory: directory.into(), rules, is_wanted });
+
+        let names = self
+            .below(directory)
+            .filter_map(|path| path[directory.len()..].split_inclusive('/').next());
+        let entries = BTreeSet::from_iter(
+            names.filter(|name| !name.contains('*')).map(|name| format!("{directory}{name}")),
+        );
+        for entry in entries {
+            if !entry.ends_with('/') {
+                if self.admits(|rule, start| rule.matches(&entry[start..])) {
+                    self.packed.insert(entry);
+                }
+            } else if self.admits(|rule, start| rule.concerns_directory(&entry[start..])) {
+                self.visit(&entry, self.admits(|rule, start| rule.matches(&entry[start..])))?;
+            }
         }
-        let lower_case = path.to_lowercase();
-        let is_needed = self.main.as_deref().map(relative) == Some(path)
-            || !path.contains('/')
-                && ALWAYS_PACKED.iter().any(|start| lower_case.starts_with(start));
-        let Some(patterns) = self.files.as_ref().filter(|_| !is_needed) else { return false };
-        // The last pattern that matches decides.
-        let decisive =
-            patterns.iter().rfind(|pattern| matches(pattern.trim_start_matches('!'), path));
-        decisive.is_none_or(|pattern| pattern.starts_with('!'))
+
+        self.levels.pop();
+        Ok(())
     }
-}
 
-fn relative(path: &str) -> &str {
-    path.trim_start_matches("./").trim_matches('/')
-}
+    /// Applies the rules of all levels. `applies` also gets the length of the rule's directory.
+    fn admits(&self, applies: impl Fn(&Rule, usize) -> bool) -> bool {
+        self.levels.iter().fold(true, |so_far, level| {
+            let decisive = level.rules.iter().rfind(|rule| applies(rule, level.directory.len()));
+            (so_far || level.is_wanted) && decisive.map_or(so_far, |rule| rule.includes)
+        })
+    }
 
-/// A pattern that is not understood matches, so that a missing file is reported.
-fn matches(pattern: &str, path: &str) -> bool {
-    let pattern = relative(pattern);
-    let forms = [pattern.to_owned(), format!("{pattern}/**")];
-    pattern.contains(['{', '[', '('])
-        || forms
-            .iter()
-            .any(|form| Glob::new(form).ok().is_none_or(|glob| glob.matches(path.as_bytes())))
+    /// Returns the entries of `files`.
+    fn listed(&self) -> impl Iterator<Item = &str> {
+        let entries =
+            self.manifest["files"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        entries.map(|entry| {
+            entry.strip_prefix('.').filter(|rest| rest.starts_with('/')).unwrap_or(entry)
+        })
+    }
+
+    fn names_file(&self, entry: &str) -> bool {
+        self.files.contains_key(entry.trim_start_matches(['!', '/']))
+    }
+
+    /// Returns the rules of a directory, as the lines of an `.npmignore`.
+    fn patterns(&self, directory: &str) -> Vec<String> {
+        let mut patterns = Vec::from_iter(LITTER.split(' ').map(String::from));
+
+        if directory.is_empty() && self.manifest["files"].is_array() {
+            patterns.extend(self.selection());
+        } else {
+            let own = [".npmignore", ".gitignore"]
+                .iter()
+                .find_map(|name| self.read(&format!("{directory}{name}")))
+                .unwrap_or_default();
+            patterns.extend(
+                own.lines()
+                    .map(str::trim)
+                    .filter(|line| !line.is_empty() && !line.starts_with('#'))
+                    .map(String::from),
+            );
+        }
+
+        if directory.is_empty() {
+            patterns.extend(FIXED.split(' ').map(String::from));
+            patterns.extend(self.needed());
+        } else if self.levels.len() == 1 {
+            // A listed file overrides the rules beside it, but only one level below the top.
+            let listed = self.listed().filter(|entry| self.names_file(entry));
+            let names =
+                listed.filter_map(|entry| entry.trim_start_matches('/').strip_prefix(directory));
+            patterns
+                .extend(names.filter(|name| !name.contains('/')).map(|name| format!("!{name}")));
+        }
+        patterns
+    }
+
+    /// Returns the rules that `files` stands for. Among the entries for single files, the first wins.
+    fn selection(&self) -> Vec<String> {
+        let (single, others): (Vec<_>, Vec<_>) =
+            self.listed().partition(|entry| self.names_file(entry));
+
+        let mut patterns = vec!["*".to_owned()];
+        for entry in others {
+            patterns.push(format!("!{entry}{}", if entry.ends_with("/*") { "*" } else { "" }));
+            if self.below(&format!("{}/", entry.trim_matches(['!', '/']))).next().is_some() {
+                patterns.push(format!("!{}/**", entry.trim_end_matches('/')));
+            }
+        }
+        patterns.extend(single.iter().rev().map(|entry| format!("!{entry}")));
+        patterns
+    }
+
+    /// Returns the rules for the entry points, and for the dependencies inside the package.
+    fn needed(&self) -> Vec<String> {
+        let manifest = &self.manifest;
+        let mut patterns = vec!["/node_modules".to_owned()];
+
+        let bundled = ["bundleDependencies", "bundledDependencies"].map(|field| &manifest[field]);
+        if bundled.iter().any(|value| **value == true || value.get(0).is_some()) {
+            patterns.push("!/node_modules/*/**".into());
+        }
+
+        let entry_points = ["browser", "main"].iter().filter_map(|field| manifest[field].as_str());
+        patterns.extend(entry_points.map(|path| format!("!/{path}")));
+
+        let bin = &manifest["bin"];
+        let commands = bin
+            .as_object()
+            .into_iter()
+            .flat_map(|commands| commands.values())
+            .chain(bin.as_array().into_iter().flatten())
+            .chain([bin]);
+        patterns.extend(
+            commands
+                .filter_map(Value::as_str)
+                .map(|path| format!("!/{}", path.trim_start_matches("./"))),
+        );
+        patterns
+    }
 }
