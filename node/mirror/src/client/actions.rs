@@ -44,14 +44,17 @@ impl Mirrors {
         }
     }
 
-    /// Returns a mirror that does not turn this client away. One that cannot be reached counts too,
-    /// because nothing is known about it.
-    pub fn first_unguarded(&self) -> Option<Address> {
+    /// Returns a mirror that is not known to withhold its files from this client, which has no login.
+    ///
+    /// A refusal alone shows nothing. GitHub answers 404 for a private file, and a public bucket may
+    /// answer 403 for a missing one. So `member`, who has the login, must be able to read the file.
+    pub fn first_unguarded(&self, member: &Self) -> Option<Address> {
         let mirrors = lock(&self.answering).clone();
         mirrors.into_iter().find(|mirror| {
-            let answer = self.open(mirror, HEADS, 0..u64::MAX, Pace::Patient);
-            // A forge tells strangers that the files of a private repository do not exist.
-            !matches!(answer, Err(Problem::Login | Problem::Missing(_)))
+            let [without_login, with_login] = [self, member]
+                .map(|client| client.open(mirror, HEADS, 0..u64::MAX, Pace::Patient).map(drop));
+            let is_refused = matches!(without_login, Err(Problem::Login | Problem::Missing(_)));
+            !is_refused || with_login.is_err()
         })
     }
 }

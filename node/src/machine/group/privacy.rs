@@ -31,8 +31,11 @@ impl Call {
 
         // Having a login does not show that the server asks for it.
         let typed = group.address.as_ref().and_then(|text| text.parse().ok());
+        let member = self
+            .mirrors_of(typed.clone(), Some(&group.chain))?
+            .ok_or(ExtraError::SourcesMayLeak(None))?;
         let stranger = Mirrors::new(&self.machine.config()?.fetch, typed, listed, Arc::new(drop));
-        match self.block_on_thread(move || stranger.first_unguarded())? {
+        match self.block_on_thread(move || stranger.first_unguarded(&member))? {
             Some(mirror) => Err(ExtraError::SourcesMayLeak(Some(mirror.to_string())).into()),
             None => Ok(()),
         }
@@ -58,11 +61,13 @@ impl Machine {
         for mirror in mirrors.iter().chain(&group.address) {
             is_private |= logins::covers(self, mirror)?;
         }
+
         let ties = Ties::read(self.home())?;
         if is_private && faults.is_none() && ties.private.is_none() && ties.mirror.is_some() {
             Ties::change(self.home(), |ties| ties.mirror = None)?;
             self.tell(Notice::PushesStopped);
         }
+
         if is_private || faults.is_some_and(<[_]>::is_empty) {
             Ties::change(self.home(), |ties| ties.private = is_private.then(|| document.first()))?;
         }
@@ -78,6 +83,7 @@ impl Machine {
         if !self.keys().has_node() {
             return Ok(());
         }
+
         let announced = trust.obstacles.values().filter_map(|obstacle| match obstacle {
             Obstacle::Version(number) => Some(*number),
             Obstacle::Future => None,
