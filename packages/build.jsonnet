@@ -88,4 +88,7 @@ local assize = import 'assize.libsonnet';
 + (import 'sets/rust.libsonnet')
 + (import 'extras/extras.libsonnet')
 // The names that other package managers use.
-+ (local aliases = import 'aliases.json'; { [it]:: self[aliases[it]] for it in std.objectFields(aliases) })
++ (
+  local aliases = import 'aliases.json';
+  std.foldl(function(others, alias) others { [alias]:: self[aliases[alias]] }, std.objectFields(aliases), {})
+)

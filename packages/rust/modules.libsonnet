@@ -50,11 +50,11 @@ function(assize, packages) {
   modules(args):: build(wasm.checked('rust.modules', args, rust.moduleFields, ['src'])),
 
   // The attributes of `workspace`, if it has modules instead of programs.
-  workspaceModules(args):: {
-    [it.name]::: build(args { packages: [it.name] })
-    for it in rust.modulePackages(args)
-    if it.isLibrary
-  },
+  workspaceModules(args):: std.foldl(
+    function(others, module) others { [module.name]::: build(args { packages: [module.name] }) },
+    [it for it in rust.modulePackages(args) if it.isLibrary],
+    {},
+  ),
 
   // Builds a program that finishes modules. It runs for a moment, so optimizing it would take longer.
   tool(name, src):: rust { rules:: 1, rustflags:: [], commonObjects:: [] }.program({ name: name, src: src, profile: 'tool' }),

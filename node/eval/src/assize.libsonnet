@@ -679,7 +679,10 @@ local rust = {
   workspace:: located('rust.workspace', function(at, args)
     assert native.check('rust.workspace', args, fields + ['testArgs'], ['src']);
     local all = roots(at, args);
-    local programs = { [it.name]::: it.builds.whole for it in all if it.kind == 'program' };
+    // A program may be called `lib`, and standard Jsonnet has no `:::` in a comprehension.
+    local programs = std.foldl(
+      function(others, unit) others { [unit.name]::: unit.builds.whole }, [it for it in all if it.kind == 'program'], {}
+    );
     // Without WASI, a program beside a module is usually a tool for the developer's machine.
     local modules =
       if all == [] || std.length(programs) > 0 && std.member(all[0].plan.target, 'wasi') then {}

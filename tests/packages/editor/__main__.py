@@ -47,6 +47,10 @@ class Editor(unittest.TestCase):
         self.shell("""cd greet; export JSONNET_PATH=.assize-editor/imports:.assize-editor/sets
             jsonnet -e "assert std.isFunction(import '@packages/lua/primes.libsonnet'); 1" """)
 
+    def test_library_and_package_set_are_standard_jsonnet(self):
+        self.shell("""assize init && assize build --editor && find -L .assize-editor -name '*sonnet' >files
+            grep -q rust/modules files && xargs -n 1 jsonnetfmt <files""")
+
     def test_clangd_gets_flags_dependencies_and_the_headers_in_the_project(self):
         self.project("""cc.program({ name: 'app', objects: cc.units({ name: 'app', src: assize.source('.'),
             files: ['src/*'], include: ['include'], flags: ['-DLEVEL=7'], dependencies: [packages.zlib] }) })""")

@@ -146,6 +146,12 @@ impl<'e> OwnSources<'e> {
 
     /// Returns `None` for a flag that names no input.
     fn with_path(&self, build: &Build, source: &SourceUse, flag: &str) -> Option<Flag> {
+        // `c.units` copies the headers of the input `dependency0` of its scan to this directory.
+        if let Some(number) = flag.strip_prefix("/in/src/.dependency") {
+            let scan = self.producer(build.inputs.get(SOURCE)?)?;
+            return self.with_path(scan, source, &format!("/in/dependency{number}"));
+        }
+
         let (before, path) = flag.split_once("/in/")?;
         let (name, after) = path.split_at(path.find('/').unwrap_or(path.len()));
         let input = build.inputs.get(&Name::new(name).ok()?)?;
