@@ -14,11 +14,13 @@ use std::{
 use platform::paths::Real as _;
 
 use node::{
+    access::Access,
     profile::{LAUNCH, LaunchError, Profile},
     run::{
         Event, RunError,
         profile::{commands::Commands, projects},
     },
+    tools::Tools,
 };
 use protocol::name::Name;
 use report::{
@@ -57,6 +59,23 @@ pub(crate) fn main() -> Option<ExitCode> {
     Some(ended.unwrap_or_else(|error| error.complete_hint(&Default::default()).report(false)))
 }
 
+/// Returns the approved access that the project declares for a pinned command.
+///
+/// After `assize allow --project`, a script's `PATH` still leads to the previous generation. The list
+/// in the checkout applies at once, provided that the user has approved it.
+fn declared_access(profile: &Profile, generation: &str, name: &Name) -> Result<Access, CliError> {
+    if let Some(project) = projects::owner(generation)
+        // Active tools must keep working while the files of the pins have a merge conflict.
+        && let Ok(Some(tools)) = Tools::find()
+    {
+        let current = tools.generation();
+        if projects::owner(&current) == Some(project) && profile.read(&current).is_ok() {
+            return Ok(profile.clone().within(&current).declared(name)?);
+        }
+    }
+    Ok(profile.declared(name)?)
+}
+
 fn run(
     home: PathBuf,
     generation: &str,
@@ -77,7 +96,7 @@ fn run(
         return Err(report::packages::refusal(name.as_str()));
     }
     program.access.extend(profile.allowed(name, &program)?);
-    program.access.extend(profile.declared(name)?);
+    program.access.extend(declared_access(&profile, generation, name)?);
     let question =
         Question { name: name.clone(), profile: profile.clone(), program: program.clone() };
 

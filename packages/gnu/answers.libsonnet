@@ -27,7 +27,7 @@ local importing(name) = 'void assize_import_variables(const char *); assize_impo
     'coreutils/env.c'+: [['assize_miss_variable("", 0);', importing('""')]],
     'coreutils/printenv.c'+: [
       ['char **e = environ; assize_miss_variable("", 0);', importing('""') + ' char **e = environ;'],
-      ['assize_miss_variable(arg, strlen(arg));', '{ %s env = getenv(arg); }' % importing('arg')],
+      ['if (!(env = getenv(arg))) assize_miss_variable(arg, strlen(arg));', importing('arg') + ' env = getenv(arg);'],
     ],
   },
 

@@ -39,7 +39,11 @@ fn without_cure(fact: impl Into<String>) -> Explanation {
 fn file(name: &Name, refusal: &Refusal) -> Explanation {
     let path = refusal.path.to_string_lossy();
     let option = if refusal.writes { "--write" } else { "--read" };
-    let cure = if refusal.can_be_granted {
+    let cure = if refusal.can_be_granted && refusal.path.parent().is_none() {
+        format!(
+            "that directory holds all your files; if you trust the program, run `assize allow {name} --all`"
+        )
+    } else if refusal.can_be_granted {
         format!("run `assize allow {name} {option} {}`", quote(&path))
     } else if refusal.path.starts_with("/proc") {
         "an argument can name a file there that belongs to no process".into()
@@ -172,6 +176,6 @@ pub fn question(name: &Name, wanted: &Access) -> Option<String> {
         lines += &format!("  {}\n", escape_line(&permission.to_string()));
     }
     Some(format!(
-        "assize: to continue, `{name}` must\n{lines}Allow this? (y = from now on, o = once) [y/o/N] "
+        "assize: to continue, `{name}` asks to\n{lines}Allow this? (y = from now on, o = once) [y/o/N] "
     ))
 }

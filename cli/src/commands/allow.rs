@@ -56,7 +56,7 @@ pub(crate) struct Allow {
     #[arg(long, value_name = "COMMAND")]
     without: Vec<String>,
 
-    /// Also write the change to the project's pins, so that each colleague approves it once
+    /// Write the change to the project's pins, so that each colleague approves it once
     #[arg(long, conflicts_with = "all")]
     project: bool,
 
@@ -102,8 +102,16 @@ impl Allow {
         };
 
         let mut profile = context.machine.profile()?;
-        // Damaged pins must not keep the user from changing an installed program.
-        let tools = if self.project { Tools::find()? } else { Tools::find().ok().flatten() };
+        let tools = match Tools::find() {
+            // Damaged pins must not keep the user from changing an installed program.
+            Err(error) if !self.project => {
+                context.tell(&output::plain(&format!(
+                    "warning: the project's pinned tools are ignored: {error}"
+                )));
+                None
+            }
+            found => found?,
+        };
         let pinning = tools.filter(|tools| {
             profile
                 .read(&tools.generation())
@@ -120,7 +128,12 @@ impl Allow {
             .hint(format!("run `assize use {}` first", self.name)));
         }
 
-        let mut allowed = profile.allow(&self.name, change)?;
+        // A personal copy of a declared permission would stay after a colleague has deleted its line.
+        let mut allowed = profile.allow(&self.name, |personal| {
+            if self.revoke || !self.project {
+                change(personal);
+            }
+        })?;
         let mut of_project = profile.declared(&self.name)?;
         if let Some(tools) = pinning.filter(|_| self.project) {
             pinning::declare(&context.call(), &tools, &self.name, change)?;

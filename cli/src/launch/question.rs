@@ -7,18 +7,22 @@ use std::{
     fs::File,
     io::{self, IsTerminal as _, Read as _, Write as _},
     path::Path,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use node::{
     access::Access,
     profile::{Installed, Profile},
-    run::view::questions::{Answer, Asker},
+    run::{
+        unit::QUESTION_TIMEOUT,
+        view::questions::{Answer, Asker},
+    },
 };
 use platform::{
     posix::{
+        event::{self, PollFd, PollFlags, Timespec},
         fs::{self, Mode, OFlags},
-        io::{OwnedFd, fcntl_dupfd_cloexec, into_file},
+        io::{Errno, OwnedFd, fcntl_dupfd_cloexec, into_file},
     },
     termios::{self, Settings},
 };
@@ -93,6 +97,11 @@ fn read_answer(terminal: &OwnedFd, question: &str) -> io::Result<Answer> {
     let is_dumb = std::env::var_os("TERM").is_none_or(|kind| kind == "dumb");
     file.write_all([if is_dumb { "" } else { PLAIN_TEXT }, question].concat().as_bytes())?;
 
+    if !has_line_within(terminal, QUESTION_TIMEOUT) {
+        file.write_all(b"\n")?;
+        return Ok(Answer::No);
+    }
+
     let line = read_line(&mut file)?;
     if termios::get(terminal)? != settings {
         return Ok(Answer::No);
@@ -102,6 +111,17 @@ fn read_answer(terminal: &OwnedFd, question: &str) -> io::Result<Answer> {
         "o" | "once" => Answer::ThisRun,
         _ => Answer::No,
     })
+}
+
+fn has_line_within(terminal: &OwnedFd, timeout: Duration) -> bool {
+    let start = Instant::now();
+    loop {
+        let left = Timespec::try_from(timeout.saturating_sub(start.elapsed())).ok();
+        match event::poll(&mut [PollFd::new(terminal, PollFlags::IN)], left.as_ref()) {
+            Err(Errno::INTR) => {}
+            ready => return ready == Ok(1),
+        }
+    }
 }
 
 /// Reads no more than one line, because the next one belongs to the program.

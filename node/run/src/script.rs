@@ -57,9 +57,9 @@ const LANGUAGES: [Language; 9] = [
 const AMBIENT: &str = "DBUS_ DISPLAY EDITOR HOME OLDPWD PAGER PATH RUST_ SHELL SSH_ TEMP TERM_ TMP VIRTUAL_ENV VISUAL XDG_";
 
 /// Parts of names that suggest a credential.
-const SECRET: [&str; 12] = [
-    "AUTH", "COOKIE", "CRED", "DSN", "KEY", "PASS", "PWD", "SECRET", "SESSION", "TOKEN", "URI",
-    "URL",
+const SECRET: [&str; 14] = [
+    "AUTH", "COOKIE", "CRED", "DSN", "JWT", "KEY", "PASS", "PWD", "SECRET", "SESSION", "TOKEN",
+    "URI", "URL", "WEBHOOK",
 ];
 
 /// Maximum number of scripts that are searched for further variables, once one is needed.
@@ -85,6 +85,8 @@ pub(crate) struct Script {
     pub(crate) is_piped: bool,
     /// The caller's variables that the program does not get.
     withheld: Mutex<BTreeSet<String>>,
+    /// The variable that the program has received last, while it asks for all of them.
+    last_listed: Mutex<Option<String>>,
     /// `true` if the program reports its lookups. This is known once its module is loaded.
     reports_lookups: OnceLock<bool>,
     /// The files that have been searched for variables.
@@ -143,6 +145,13 @@ impl Script {
 
     pub(crate) fn withheld(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.withheld.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the next of some sorted names with each call. After `None`, it begins again.
+    pub(crate) fn list_next(&self, names: Vec<String>) -> Option<String> {
+        let mut last = self.last_listed.lock().unwrap_or_else(PoisonError::into_inner);
+        *last = names.into_iter().find(|name| Some(name) > last.as_ref());
+        last.clone()
     }
 
     /// Notes whether the program reports its lookups. Returns `true` if a search has waited for that.
@@ -319,7 +328,7 @@ fn read_start(path: &Path) -> Vec<u8> {
 
 pub(crate) fn looks_secret(name: &str) -> bool {
     let name = name.to_ascii_uppercase();
-    SECRET.iter().any(|part| name.contains(part))
+    name.ends_with("_PAT") || SECRET.iter().any(|part| name.contains(part))
 }
 
 fn is_comment(line: &str) -> bool {

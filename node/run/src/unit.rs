@@ -38,6 +38,9 @@ const END_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval at which the end of a run repeats `SIGKILL`, which a new child could have missed.
 const KILL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Maximum time for which a question waits. A job can have a terminal at which nobody sits.
+pub const QUESTION_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// The interval at which a process checks whether the question of another one has been answered.
 const ANSWER_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -50,7 +53,7 @@ const RESERVED: i64 = -1;
 pub(crate) enum Fact {
     /// The result may be incomplete.
     Loss = 1,
-    /// The user has been told why the run is stopped.
+    /// The reason why the run is stopped has been printed.
     Explained = 2,
     /// All processes must end.
     Stopped = 4,
@@ -159,8 +162,16 @@ impl Unit {
 
     /// Returns `true` if it had to wait.
     pub(crate) fn wait_for_answer(&self) -> bool {
+        let Some(Shared { asking, .. }) = self.shared.get() else { return false };
         let was_open = self.has_open_question();
+
+        let start = Instant::now();
         while self.has_open_question() {
+            // A killed process stays in the group until its parent collects it, and the parent waits here.
+            if self.holds(Fact::Stopped) || start.elapsed() > QUESTION_TIMEOUT + END_TIMEOUT {
+                self.establish(Fact::Declined);
+                asking.store(FREE, SeqCst);
+            }
             std::thread::sleep(ANSWER_INTERVAL);
         }
         was_open

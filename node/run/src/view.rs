@@ -375,13 +375,7 @@ impl View {
 
     /// Resolves and checks an absolute path that is neither a stream nor in a mount.
     fn file(&self, path: &Path, follow: bool, purpose: Use) -> Result<Target> {
-        let is_visible = |at: &Path| {
-            let is_known = self.passages.contains(at)
-                || self.access(at).is_some()
-                || self.is_setting(at)
-                || self.leads_to_answer(at);
-            !self.is_hidden(at) && (is_known || self.is_free(at) || self.reclaim(at))
-        };
+        let is_visible = |at: &Path| self.is_visible(at);
         let mut path = resolve(path, follow, is_visible)
             .or_else(|error| self.granted_end(path, follow, purpose).ok_or(error))?;
         if self.access(&path).is_none() && purpose != Use::Move {
@@ -413,12 +407,28 @@ impl View {
         }
     }
 
+    fn is_visible(&self, path: &Path) -> bool {
+        let is_known = self.passages.contains(path)
+            || self.access(path).is_some()
+            || self.is_setting(path)
+            || self.leads_to_answer(path);
+        !self.is_hidden(path) && (is_known || self.is_free(path) || self.reclaim(path))
+    }
+
+    /// Returns the invisible directories that a path enters and leaves again, like `a` in `a/../b`.
+    fn invisible_detours(&self, path: &Path) -> Vec<PathBuf> {
+        let left = path.ancestors().filter(|start| start.ends_with("..")).filter_map(Path::parent);
+        let real = left.flat_map(|directory| resolve(directory, true, |_| true));
+        real.filter(|directory| !self.is_visible(directory)).collect()
+    }
+
     /// Returns the granted file to which a path leads through symlinks that the program cannot see. A
     /// user who allows `/etc/os-release` allows its target, but scripts keep using the link.
     fn granted_end(&self, path: &Path, follow: bool, purpose: Use) -> Option<PathBuf> {
         let follow = follow || !purpose.changes();
         let end = resolve(path, follow, |at| !self.is_hidden(at)).ok()?;
-        self.access(&end).map(|_| end)
+        self.access(&end)?;
+        self.invisible_detours(path).is_empty().then_some(end)
     }
 
     /// Returns the highest access that any grant gives to `path`.

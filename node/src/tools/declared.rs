@@ -19,7 +19,7 @@ use super::{
     files::{damaged, read_file},
 };
 
-const FILE: &str = "access.txt";
+pub const FILE: &str = "access.txt";
 const FORMAT: Format = Format { name: "list of access", version: 1 };
 
 /// Begins the line with the version. A file without that line has version 1.
@@ -93,10 +93,10 @@ fn parse_line(project: &Path, text: &str) -> Result<Option<Line>, String> {
 
     // People copy these from a hint, with its dashes and its quotes.
     let option = option.trim_start_matches("--");
-    let value = value.trim_start();
-    let unquoted =
-        ['\'', '"'].iter().find_map(|quote| value.strip_prefix(*quote)?.strip_suffix(*quote));
-    let value = unquoted.unwrap_or(value);
+    let value = parse_value(value.trim_start())?;
+    if option == "env" && value.starts_with("ASSIZE_") {
+        return Err("a project cannot ask for Assize's own variables".into());
+    }
 
     let permission = if option == "read" || option == "write" {
         let path = access::expand(value, env::home_dir().as_deref())
@@ -109,6 +109,23 @@ fn parse_line(project: &Path, text: &str) -> Result<Option<Line>, String> {
         Permission::from_option(option, value)?
     };
     Ok(Some(Line { command, permission }))
+}
+
+/// Returns the value at the start of `text` without its quotes. Only a comment may follow.
+fn parse_value(text: &str) -> Result<&str, &'static str> {
+    let quoted =
+        ['\'', '"'].into_iter().find_map(|quote| text.strip_prefix(quote)?.split_once(quote));
+    let (value, rest) = quoted.or(text.split_once(char::is_whitespace)).unwrap_or((text, ""));
+
+    if value.contains('$') && !text.starts_with('\'') {
+        return Err(
+            "variables are not expanded; write `~` for the home directory, or use single quotes",
+        );
+    }
+    if !rest.is_empty() && !rest.trim_start().starts_with('#') {
+        return Err("write one value in each line, and put quotes around a value with spaces");
+    }
+    Ok(value)
 }
 
 /// Returns a path as a permission has it. Symlinks are resolved now, because the user agrees to what
@@ -144,10 +161,20 @@ fn portable(project: &Path, real: &str) -> Option<String> {
     with_slashes(&short).to_str().map(String::from)
 }
 
+fn format_path(project: &Path, real: &str) -> String {
+    let path = portable(project, real).unwrap_or(real.into());
+    if parse_value(&path) == Ok(&path) && !path.ends_with(char::is_whitespace) {
+        return path;
+    }
+
+    let quote = if path.contains('\'') { '"' } else { '\'' };
+    format!("{quote}{path}{quote}")
+}
+
 fn format_line(project: &Path, command: &Name, permission: &Permission) -> io::Result<String> {
     let rest = match permission.meaning() {
-        Meaning::Read(path) => format!("read {}", portable(project, path).unwrap_or(path.into())),
-        Meaning::Write(path) => format!("write {}", portable(project, path).unwrap_or(path.into())),
+        Meaning::Read(path) => format!("read {}", format_path(project, path)),
+        Meaning::Write(path) => format!("write {}", format_path(project, path)),
         Meaning::Variable(name) => format!("env {name}"),
         Meaning::AllVariables => "env *".into(),
         Meaning::Without(command) => format!("without {command}"),
@@ -188,4 +215,33 @@ pub(crate) fn change(
         fs::create_dir(&directory).map_err(damaged(&directory))?;
     }
     document::write_source(&path(project), &text)
+}
+//BLANK
+#[cfg(test)]
+mod tests {
+    use super::*;
+    //BLANK
+    #[test]
+    fn lines_are_read_as_people_type_them() {
+        let directory = tempfile::tempdir().unwrap();
+        let project = directory.path().real().unwrap();
+        //BLANK
+        for (typed, expected) in [
+            ("make  --env\tSTAGE # for deploy", Ok("make env STAGE")),
+            ("make env '*'", Ok("make env *")),
+            ("make read \"a #b\"", Ok("make read './a #b'")),
+            ("make read '$a'", Ok("make read './$a'")),
+            ("make read $HOME/a", Err("not expanded")),
+            ("make env STAGE REGION", Err("one value")),
+            ("make env ASSIZE_LOGINS", Err("own variables")),
+        ] {
+            match parse_line(&project, typed).transpose().unwrap() {
+                Ok(line) => assert_eq!(
+                    Ok(&*format_line(&project, &line.command, &line.permission).unwrap()),
+                    expected
+                ),
+                Err(why) => assert!(why.contains(expected.unwrap_err()), "{typed}: {why}"),
+            }
+        }
+    }
 }

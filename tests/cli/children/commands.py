@@ -33,8 +33,8 @@ class Commands(Installed):
                         "cp /dev/null ../new", f"cat {self.store}/bin/awk"]:
             done = self.shell(f"""awk 'BEGIN {{ system("{command}") }}'""", 74)
             self.assertEqual(done.stdout, "")
-            self.assertIn("`awk` has no access", done.stderr)
-            self.assertEqual(done.stderr.count("may be incomplete"), 1)
+            self.assertIn("stopped `awk`, which has no access", done.stderr)
+            self.assertEqual(done.stderr.count("error: "), 1)
         self.prints("""awk 'BEGIN { system("cat " ARGV[1]) }' ../secret""", "hidden")
 
     def test_native_programs_are_out_of_reach(self):

@@ -65,6 +65,7 @@ class Questions(Installed):
             ("N = AGE", "echo $(ST$(N))"), ("", "echo $(filter STAGE,$(.VARIABLES))"), ("", "echo $(YACC)"),
             ("", "n=AGE; eval echo \\$$ST$$n"), ("", "printenv STAGE"), ("", "env | grep ^STAGE"),
             ("", "echo $$(echo $$STAGE) $$STAGE; sh -c 'echo $$STAGE'"), ("", "export -p | grep -c STAGE"),
+            ("", "f() { local STAGE=own; set >/dev/null; }; f; echo $$STAGE"),
             ("", ": $$STAGE; unset STAGE; sh -c 'echo $${STAGE-unset}'"),
         ]:
             with self.subTest(start + command):
@@ -108,6 +109,10 @@ class Questions(Installed):
             self.at_terminal(f"busybox sh -c '{command}'", "n", code=74)
         self.at_terminal(f"busybox sh -c 'ls {self.store}'", code=74)
 
+    def test_path_through_an_invisible_directory_asks_for_that_directory(self):
+        self.shell("mkdir -p ../.tool/bin; echo blue >../.tool/conf; echo 'cat ~/.tool/bin/../conf' >a.sh")
+        self.assertIn("blue", self.at_terminal("busybox sh a.sh", "o", "o"))
+
     def test_program_cannot_answer(self):
         self.at_terminal("yes | busybox sh -c 'echo y >&2; echo $STAGE'", "n", code=74, typed_before="y\ny\n")
         # A terminal ends its reply to one query with the letter.
@@ -142,7 +147,8 @@ class Questions(Installed):
         self.env["REGION"] = "north"
         self.shell("echo blue >~/.colour; assize use --yes make")
         self.addCleanup(self.shell, "for at in project clone; do cd ~/$at; assize use --forget; done")
-        self.shell("assize allow make --project --env STAGE --read ~/.colour; cp -r . ../clone")
+        self.shell("""old=$(assize -q use --path); assize allow make --project --env STAGE --read ~/.colour
+            cp -r . ../clone; $old/make""")
         self.prints("cat assize-tools/access.txt", "assize access 1 make read ~/.colour make env STAGE")
         self.prints("assize -q shell -- make", "test blue")
 
@@ -157,4 +163,5 @@ class Questions(Installed):
         self.assertEqual(("REGION" in request, "STAGE" in request), (True, False))
         self.prints("assize -q shell --yes -- make more", "north")
 
-        self.shell("sed -i /STAGE/d assize-tools/access.txt; assize shell -- make", 74)
+        for place in ["clone", "project"]:
+            self.shell(f"cd ~/{place}; sed -i /STAGE/d assize-tools/access.txt; assize shell -- make", 74)

@@ -104,4 +104,4 @@ class Unit(Installed):
         ]:
             (self.here / "command").write_text(command)
             done = self.shell("""awk 'BEGIN { system("sh command") }'""", 74)
-            self.assertEqual([done.stderr.count(text) for text in ["has no access", "if you trust"]], [1, 1], done)
+            self.assertEqual([done.stderr.count(text) for text in ["has no access", "assize allow"]], [1, 1], done)

@@ -113,7 +113,7 @@ fn other_files_cannot_be_reached() {
         ("work", "../other/named", "r../other/secret", ACCESS),
         ("work", "../other/named", "d../other/secret", ACCESS),
         ("work", "../other/named", "r$HOME/other/secret", ACCESS),
-        ("work", "../other/named", "r../other/sub/../named", 0),
+        ("work", "../other/named", "r../other/sub/../named", ACCESS),
         ("work", "../other/named", "w../other/new", 0),
         ("work", "../other/named", "r../other/new", 0),
         ("work", "../other/named", "r../other/absent", NOENT),

@@ -14,7 +14,8 @@ pub(super) fn fault(fault: &Fault) -> CliError {
     let error = CliError::new(Code::Failed, fault);
     match fault {
         Fault::Conflicts(conflicts) => settlement(error, conflicts),
-        Fault::Unmerged(_) => error.hint("run `assize use`, which keeps the tools of both sides"),
+        Fault::Damaged { path, .. } if path.ends_with(node::tools::declared::FILE) => error.hint("correct the file in your editor, and run `assize use`"),
+Fault::Unmerged(_) => error.hint("run `assize use`, which keeps the tools of both sides"),
         Fault::NoDirectory(_) => error.hint(format!(
             "let the author of the pins commit `{DIRECTORY}` too; to begin anew, delete `{FILE}`"
         )),

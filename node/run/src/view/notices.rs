@@ -120,7 +120,7 @@ impl View {
         }
     }
 
-    /// Removes from a notice what the user has been told. Returns `false` if nothing remains.
+    /// Removes from a notice what has already been printed. Returns `false` if nothing remains.
     fn keep_news(&self, notice: &mut Notice, effect: Effect) -> bool {
         let subject = match notice {
             // The user must allow each variable, whereas the files of one walk have one cure.

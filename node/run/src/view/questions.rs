@@ -153,7 +153,7 @@ impl View {
     }
 
     /// Returns the name and the value of a withheld variable that make or the shell needs now. Without
-    /// a name, returns any one of them. Stops the run unless the user agrees.
+    /// a name, returns the next of them. Stops the run unless the user agrees.
     pub(crate) fn take_variable(&self, name: Option<&str>) -> Option<(String, String)> {
         let is_settled = match name {
             _ if !self.script.lacks(name) => true,
@@ -168,8 +168,15 @@ impl View {
             return None;
         }
 
-        let mut granted = self.undelivered().into_iter();
-        self.deliver(granted.find(|granted| name.is_none_or(|name| name == granted))?)
+        let granted = self.undelivered();
+        if let Some(name) = name {
+            return self.deliver(granted.into_iter().find(|granted| granted == name)?);
+        }
+
+        // The shell drops a listed value while a `local` shadows it, so it must be able to ask again.
+        let name = self.script.list_next(granted)?;
+        let value = env::var(&name).ok()?;
+        Some((name, value))
     }
 
     /// Returns the granted variables for a program that is about to start. Other interpreters than

@@ -277,15 +277,30 @@ impl View {
             return Err(error);
         }
 
-        if let Some(weight) = self.weigh(passed, &path, purpose) {
-            // `ls -a ~` meets many secrets, and its user has asked for none of them.
-            let is_wanted = weight == Weight::Loss && !is_granted && !self.is_listed_entry(&path);
-            if is_wanted && self.obtain_file(&path, Level::new(purpose.changes())) {
-                return Ok(());
-            }
-            self.refuse(if is_granted { passed.into() } else { path }, purpose.changes(), weight);
+        let refused = Err(if error == Errno::NOENT { Errno::ACCESS } else { error });
+        let Some(weight) = self.weigh(passed, &path, purpose) else { return refused };
+        // `ls -a ~` meets many secrets, and its user has asked for none of them.
+        let may_ask = weight == Weight::Loss && !self.is_listed_entry(&path);
+
+        let has_file =
+            is_granted || may_ask && self.obtain_file(&path, Level::new(purpose.changes()));
+        if !has_file {
+            self.refuse(path, purpose.changes(), weight);
+            return refused;
         }
-        Err(if error == Errno::NOENT { Errno::ACCESS } else { error })
+
+        for directory in self.invisible_detours(passed) {
+            if !may_ask || !self.obtain_file(&directory, Level::Read) {
+                self.refuse(directory, false, weight);
+                return refused;
+            }
+        }
+
+        if is_granted && self.file(passed, follow, purpose).is_err() {
+            self.refuse(passed.into(), purpose.changes(), weight);
+            return refused;
+        }
+        Ok(())
     }
 
     fn is_listed_entry(&self, path: &Path) -> bool {
