@@ -39,7 +39,7 @@ impl ProjectArgs {
 /// The option of the commands that can take a project from Git. The call applies it.
 #[derive(clap::Args, Debug, Clone, Default)]
 pub(crate) struct CommitArgs {
-    /// Take the project as it is in this commit, or in HEAD, without changed and untracked files
+    /// Take the project as it is in Git's HEAD, or in another commit, as in `--commit=v1.0`
     #[arg(long, value_name = "REVISION", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "HEAD", conflicts_with = "builtin")]
     commit: Option<String>,
@@ -147,6 +147,10 @@ pub(crate) fn hints(command: &Command, matches: &ArgMatches) -> Hints {
             hints.packages.extend(values);
         } else if arg.get_id() == "commit" {
             hints.commit.extend(values.map(|value| format!(" --commit={}", value.trim_start())));
+        } else if command.get_name() == "fetch" && arg.get_long() == Some("policy") {
+            hints.fetch.insert_str(0, &format!(" --policy{}", String::from_iter(values)));
+        } else if command.get_name() == "fetch" && arg.get_short() == Some('o') {
+            hints.fetch.extend(values.map(|value| format!(" -o{value}")));
         } else if let Some(long) = arg.get_long()
             && project.get_arguments().any(|option| option.get_long() == Some(long))
         {

@@ -86,7 +86,7 @@ impl Rebuilt {
 #[derive(Debug, thiserror::Error)]
 pub enum RebuildError {
     #[error(
-        "no node or mirror has the recipe of {action}; its builder must start a node, or push with `--sources`"
+        "no node or mirror has the sources of {action}; its builder must start a node, or push with `--sources`"
     )]
     Unknown { action: ActionId },
     #[error("cannot download the input {nar}: its size is unknown")]

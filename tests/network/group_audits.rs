@@ -174,7 +174,7 @@ fn pages_show_packages_and_standings() {
     packages.has("b accepted alice and bob").lacks("unnamed");
     assert!(packages.text.find("Your programs") < packages.text.find("Packages of the group"));
     club.ok(&format!("{PAGE}; page '/package?name=app&place=installed'")).has("part disputed");
-    club.ok(&format!("{PAGE}; page /attesters/carol")).lacks("You count").lacks("trust remove");
+    club.ok(&format!("{PAGE}; page /attesters/carol")).lacks("You count").has("trust remove carol");
     club.ok("get alice/index.html | sed 's/<[^>]*>/ /g' | tr -s ' '")
         .has("builders disagree about 1")
         .has("app 1.0 disputed")

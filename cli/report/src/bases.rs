@@ -23,14 +23,7 @@ pub fn lines(basis: &Basis) -> Vec<String> {
         ));
     }
     lines.extend(prebuilt::lines(&basis.prebuilt));
-    let modules = Vec::from_iter(
-        basis
-            .inputs
-            .iter()
-            .filter(|input| input.kind == InputKind::Module)
-            .map(|input| &input.name),
-    );
-    lines.extend(basis.uncompiled.iter().map(|file| uncompiled(file, &modules)));
+    lines.extend(basis.uncompiled.iter().map(uncompiled));
     lines
 }
 
@@ -45,13 +38,13 @@ fn input(input: &OpaqueInput) -> String {
     format!("input   {kind:8}  {}", escape_line(&input.name))
 }
 
-/// `modules` are those that the source itself contains.
-fn uncompiled(Uncompiled { path, download }: &Uncompiled, modules: &[&String]) -> String {
+fn uncompiled(Uncompiled { path, download, program }: &Uncompiled) -> String {
     let subject = if path.is_empty() { "the output".into() } else { format!("`{path}`") };
-    if download.is_none() && !modules.is_empty() {
+    if download.is_none()
+        && let Some(program) = program
+    {
         return escape_line(&format!(
-            "{subject} is made by, or copied from, a program in the source itself: {}",
-            output::list(modules)
+            "{subject} is made or copied by a program from the source itself: {program}"
         ));
     }
 

@@ -23,6 +23,8 @@ pub struct Hints {
     pub project: String,
     /// The option `--commit`, which only some commands have.
     pub commit: String,
+    /// The options `--policy` and `-o` of a fetch. A hint without the policy would accept more.
+    pub fetch: String,
     pub packages: Vec<String>,
 }
 
@@ -45,10 +47,11 @@ impl Hints {
             self.packages.iter().filter(is_usable).take(if has_package { 0 } else { max });
         let has_option = ["assize build", "assize fetch", "assize why"].contains(&name);
         let commit = if has_option { &self.commit } else { "" };
+        let fetch = if name == "assize fetch" { &self.fetch } else { "" };
         // Put the packages first. Otherwise, an option such as `--wait` would consume a package
         // name as its value.
         Some(format!(
-            "{name}{}{}{commit}{rest}",
+            "{name}{}{}{commit}{fetch}{rest}",
             self.project,
             packages.cloned().collect::<String>()
         ))

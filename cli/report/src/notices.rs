@@ -111,7 +111,7 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::Dissent { action, name, package, voters } => {
             let voters = voters.join(", ");
             let fact = format!(
-                "{} is disputed: {voters} got other outputs than those that are used here",
+                "{} is disputed: {voters} got other outputs than this machine has built or accepted",
                 step(name, *package)
             );
             dispute(action, &fact)
@@ -182,9 +182,7 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
             lines.extend(setup.remarks.iter().map(|remark| note(setups::line(remark))));
             return lines;
         }
-        Notice::NotUnpacked(cause) => warning(format!(
-            "the file is compared as it is, because it cannot be unpacked: {cause}"
-        )),
+        Notice::NotUnpacked(cause) => warning(format!("the file cannot be unpacked: {cause}")),
         Notice::SourceContainsText => {
             warning("the source contains this text itself, and the build needs that copy")
         }

@@ -3,7 +3,11 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use node::machine::votes::judging::needs_own_vote;
-use protocol::{id::ActionId, name::Name, output::Output};
+use protocol::{
+    id::ActionId,
+    name::Name,
+    output::{Output, Outputs},
+};
 use trust::{
     date::Day,
     key_status::Invalidation,
@@ -61,6 +65,9 @@ fn missing_votes(verdict: &Verdict) -> Option<String> {
     let Reasoning { sides, missing, rule, .. } = &verdict.reasoning;
     let RuleDetails::AtLeast { have, need, distinct, of } = &rule.is else { return None };
     let [side] = &sides[..] else { return None };
+    let missing = &Vec::from_iter(
+        missing.iter().filter(|name| of.iter().any(|part| part.rule == name.as_str())).cloned(),
+    );
     let lacking =
         need.checked_sub(*have).filter(|lacking| (1..=missing.len()).contains(lacking))?;
 
@@ -117,6 +124,16 @@ pub fn line(name: &str, verdict: &Verdict) -> String {
 
 /// Explains a verdict, one line for each reason.
 pub fn explain(action: &ActionId, package: &Name, verdict: &Verdict) -> Vec<Line> {
+    explain_beside_own_build(action, package, verdict, None)
+}
+
+/// Like [`explain`], but marks the builders that contradict `own`, which this machine has built.
+pub fn explain_beside_own_build(
+    action: &ActionId,
+    package: &Name,
+    verdict: &Verdict,
+    own: Option<&Outputs>,
+) -> Vec<Line> {
     let Verdict { outcome, reasoning } = verdict;
     let word = match mark(outcome) {
         (Style::Good, _, word) if reasoning.alarm => {
@@ -128,7 +145,7 @@ pub fn explain(action: &ActionId, package: &Name, verdict: &Verdict) -> Vec<Line
         word.and(format!("  {package}  {action}")),
         Line::new(describe_rule_source(reasoning)),
     ];
-    add_rule_lines(&reasoning.rule, reasoning, 0, &mut lines);
+    add_rule_lines(&reasoning.rule, reasoning, own, 0, &mut lines);
     for side in &reasoning.sides {
         lines.push(describe_side(side));
         lines.extend(side.votes.iter().map(|vote| Line::new(describe_vote(vote)).indented(2)));
@@ -172,8 +189,15 @@ fn describe_rule_source(reasoning: &Reasoning) -> String {
     }
 }
 
-fn add_rule_lines(node: &RuleStatus, reasoning: &Reasoning, depth: usize, lines: &mut Vec<Line>) {
-    if is_refuted(&node.rule, &reasoning.sides) {
+fn add_rule_lines(
+    node: &RuleStatus,
+    reasoning: &Reasoning,
+    own: Option<&Outputs>,
+    depth: usize,
+    lines: &mut Vec<Line>,
+) {
+    let voted = voted_outputs(&node.rule, &reasoning.sides);
+    if own.is_some() && voted.is_some() && voted != own {
         return lines.push(
             Line::styled(Style::Error, format!("✘ {}: refuted here", node.rule)).indented(depth),
         );
@@ -191,6 +215,9 @@ fn add_rule_lines(node: &RuleStatus, reasoning: &Reasoning, depth: usize, lines:
                 }
                 VoterStatus::Stale => {
                     line.and("agreed, but the policy requires a more recent signature")
+                }
+                VoterStatus::Differs if own.is_some() => {
+                    line.and("got the same outputs as this machine")
                 }
                 VoterStatus::Differs => line.and_styled(Style::Error, "got different outputs"),
                 VoterStatus::Nothing => {
@@ -217,17 +244,15 @@ fn add_rule_lines(node: &RuleStatus, reasoning: &Reasoning, depth: usize, lines:
                 format!(" ({})", distinct.join(", "))
             };
             lines.push(line.and(format!("has {have}, needs {need}{distinct}")));
-            of.iter().for_each(|node| add_rule_lines(node, reasoning, depth + 1, lines));
+            of.iter().for_each(|node| add_rule_lines(node, reasoning, own, depth + 1, lines));
         }
     }
 }
 
-/// Returns `true` if this machine has executed the action, and has got other outputs than a voter.
-fn is_refuted(voter: &str, sides: &[Side]) -> bool {
-    let [own, theirs] = [SELF, voter].map(|name| {
-        sides.iter().position(|side| side.votes.iter().any(|vote| vote.voter.as_str() == name))
-    });
-    own.is_some() && theirs.is_some() && own != theirs
+fn voted_outputs<'s>(voter: &str, sides: &'s [Side]) -> Option<&'s Outputs> {
+    let side =
+        sides.iter().find(|side| side.votes.iter().any(|vote| vote.voter.as_str() == voter))?;
+    Some(&side.outputs)
 }
 
 pub(crate) fn describe_ineligibility(ineligible: &Ineligible) -> String {

@@ -89,7 +89,7 @@ impl Fetch {
         let plan = call.plan_fetch_of(&store, &self.project.get(), &attributes, request, |plan| {
             explain(context, plan);
             if is_outsider {
-                context.tell("waiting for more votes; you are no member, so nobody builds this at your request");
+                context.tell("waiting for the members' votes; they build on their own, and take requests only from each other");
             } else {
                 context.tell("waiting for more votes, and asking the rebuilders that trust this machine for them");
             }
@@ -172,6 +172,9 @@ fn explain(context: &Context, plan: &FetchPlan) {
     }
     if lines.len() > VERDICTS_SHOWN_MAX {
         context.tell(&format!("and {} more", lines.len() - VERDICTS_SHOWN_MAX));
+    }
+    if plan.has_unaccepted_build {
+        context.tell("note: built here, but that does not replace the votes that the policy needs");
     }
     verdict::uncommitted(&plan.uncommitted).inspect(|note| context.tell(note));
     plan.unaccepted.iter().flat_map(provenance::gaps).for_each(|gap| context.tell(&gap));

@@ -73,7 +73,9 @@ impl Outdated {
             Ok(())
         });
         print(context, &rows, is_complete && checked.is_ok())?;
+        node::machine::votes::programs::warn_of_commands(&call, None);
         updates::tell_waiting(&call)?;
+
         if !is_complete {
             let hint = match context.machine.group()? {
                 Some(_) => {

@@ -306,6 +306,8 @@ fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
         let doubtful: Vec<_> = doubtful.iter().map(ToString::to_string).collect();
         return Ok(output::json("removed", &json!({ "name": name, "inDoubt": doubtful }))?);
     }
+
+    node::machine::votes::programs::warn_of_commands(&context.call(), None);
     if doubtful.is_empty() {
         context.tell(&format!("removed `{name}`; all accepted outputs are still accepted"));
         return Ok(());

@@ -83,6 +83,8 @@ fn module_may_be_compressed_or_only_a_hash() {
     assert_eq!(sandbox.json(&["verify", "pkg/b.wasm.gz"])["expectedSha256"], sum);
     assert!(sandbox.run(["verify", "pkg/a.wasm.gz"]).out.contains("i32.const 42"));
     sandbox.fails(&["verify", "pkg/cut.gz"], 1, &["cannot check", "cannot be unpacked"]);
+    sandbox.write("pkg/large.wasm", "version https://git-lfs.github.com/spec/v1\n");
+    sandbox.fails(&["verify", "pkg/large.wasm"], 1, &["cannot check", "git lfs pull"]);
 }
 
 fn inputs(result: &Value) -> Vec<String> {

@@ -123,6 +123,10 @@ fn sources_need_their_option_and_a_mirror_that_demands_a_login() {
     }
     club.ok("ls $DEST/ci/archives | cmp - before; [ ! -e $DEST/ci/actions ]");
 
+    // A public server also answers 404 for the files that it has not received yet.
+    club.exits(1, "mv $DEST/ci unserved; rm -r $DEST/alice; ASSIZE_LOGINS=\"$URL word\" job1 push unserved --key-file ci.key --sources")
+        .has("has not demanded a login");
+
     let club = with_repository(LOGIN);
     club.ok("for who in alice bob dave job1 job2; do echo word | $who group login $URL; done");
     found(&club);
@@ -209,6 +213,9 @@ fn missing_votes_name_the_uncommitted_file() {
     club.exits(10, &format!("cd app; {COMMIT}; dave fetch")).lacks("--commit");
     club.ok("dave build -f app --commit=HEAD~1").lacks(" built");
     club.exits(4, "dave fetch -f app --commit=v9").has("v9");
+    club.exits(4, "dave fetch a --commit").has("no Git repository");
+    club.exits(10, "cd app; touch notes; dave fetch -o dist --policy '2 of everyone'")
+        .has("fetch --policy '2 of everyone' -o dist --commit");
 }
 
 #[test]

@@ -24,7 +24,7 @@ use report::{
     output::{self, Line},
     packages, provenance,
     standings::{self, BuilderStanding},
-    verdict::{exit_code, explain, mark, next_step, uncommitted},
+    verdict::{exit_code, explain, explain_beside_own_build, mark, next_step, uncommitted},
 };
 use serde_json::{Value, json};
 use store::Store;
@@ -133,7 +133,7 @@ impl Explainer<'_> {
             _ if deciding.is_contested() && self.store.realisation(&deciding.action)?.is_some() => {
                 self.hint("this machine has built it too; run `assize audit show` to see who is wrong, and `assize audit diff` to see what differs")
             }
-_ if package.status().is_contested() => self.hint(AUDIT_HINT),
+            _ if package.status().is_contested() => self.hint(AUDIT_HINT),
             Some(found) if namesakes::is_long(&found) => {
                 self.hint("run `assize audit diff` to see all differences")
             }
@@ -147,7 +147,10 @@ _ if package.status().is_contested() => self.hint(AUDIT_HINT),
 
     /// Prints the opening, and then the policy and the votes.
     fn print_step(&self, package: &JudgedPackage, step: &Step) -> Result<(), CliError> {
-        let votes = explain(&step.action, &step.name, &step.verdict).into_iter().skip(1);
+        let own = self.store.realisation(&step.action)?.map(|built| built.outputs);
+        let votes = explain_beside_own_build(&step.action, &step.name, &step.verdict, own.as_ref())
+            .into_iter()
+            .skip(1);
         let mut lines = self.opening(package, step)?.into_iter().chain(votes);
         Ok(lines.try_for_each(|line| line.print_data())?)
     }

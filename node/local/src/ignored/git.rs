@@ -15,7 +15,8 @@ use platform::{
 use store::Conversion;
 
 /// The start of the file that Git LFS leaves in place of one that it has not downloaded.
-const LFS_POINTER: &[u8] = b"version https://git-lfs";
+#[doc(hidden)]
+pub const LFS_POINTER: &[u8] = b"version https://git-lfs";
 
 /// Maximum size of that file, in bytes.
 const LFS_POINTER_BYTES_MAX: u64 = 1024;

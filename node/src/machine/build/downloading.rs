@@ -86,6 +86,9 @@ pub struct FetchPlan {
     /// The files by which the project differs from its commit, if votes are missing.
     #[doc(hidden)]
     pub uncommitted: Vec<PathBuf>,
+    /// `true` if this machine has built an output that the policy does not accept.
+    #[doc(hidden)]
+    pub has_unaccepted_build: bool,
     /// The client that downloads from peers.
     node: Option<NodeClient>,
     /// The node that this client talks to, unless one was running already.
@@ -198,6 +201,7 @@ impl Call {
             }
             if plan.outputs.is_none() {
                 plan.uncommitted.clone_from(&uncommitted);
+                plan.has_unaccepted_build = has_built_any(store, &plan.pending)?;
             }
 
             if !plan.needs_own_vote() || !running::list(store.home())?.is_empty() {
@@ -321,6 +325,15 @@ impl FetchPlan {
 
         Ok(())
     }
+}
+
+fn has_built_any(store: &Store, actions: &BTreeSet<ActionId>) -> Result<bool> {
+    for action in actions {
+        if store.realisation(action)?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Asks rebuilders for missing votes. The request is repeated, because rebuilders forget it after a

@@ -73,6 +73,8 @@ pub enum ExtraError {
     NoCommit(String),
     #[error("it is compressed or packed in a way that Assize cannot read")]
     NotUnpacked,
+    #[error("it is only a placeholder of Git LFS")]
+    LfsPointer,
     #[error("its files are as built, but some are missing, and Assize cannot tell whether npm's pattern `{}` leaves them out", escape_line(.0))]
     NpmPattern(String),
     #[error("`{}` is a release, and a release cannot be pinned", escape_line(.0))]

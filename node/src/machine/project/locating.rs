@@ -163,10 +163,13 @@ impl Call {
             return Err(ProjectError::OutsideRoot { file, root }.into());
         };
         let root = match &self.request.commit {
-            Some(revision) if !self.machine.is_set(&root) => {
-                self.committed_root(&root, relative, revision)?
+            Some(revision) if self.machine.is_set(&root) => {
+                return Err(
+                    crate::machine::error::extra::ExtraError::NoCommit(revision.clone()).into()
+                );
             }
-            _ => root,
+            Some(revision) => self.committed_root(&root, relative, revision)?,
+            None => root,
         };
         Ok((root, platform::paths::with_slashes(relative).into()))
     }

@@ -54,6 +54,10 @@ pub struct Uncompiled {
     pub path: String,
     /// The location of the download that contains the file.
     pub download: Option<String>,
+    /// The name of a program in the source that has run in the last step, in place of a compiler.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub program: Option<String>,
 }
 
 /// The origin of a derivation's outputs.
@@ -82,11 +86,15 @@ impl Basis {
                 true => None,
                 false => uncompiled_holder(graph, &lineages, content)?.download.clone(),
             };
-            Some(Uncompiled { path, download })
+            Some(Uncompiled { path, download, program: None })
         };
         let uncompiled = match form {
             _ if !root.has_compiler => {
-                vec![Uncompiled { path: path.into(), download: root.download }]
+                vec![Uncompiled {
+                    path: path.into(),
+                    download: root.download,
+                    program: own_program(request, graph),
+                }]
             }
             Some(Form::File(content)) => Vec::from_iter(copy(path.into(), content)),
             Some(Form::Files(files)) => {
@@ -111,9 +119,21 @@ impl Basis {
 
     /// Records that the build gives a part only if the source has a copy of it.
     pub(super) fn mark_as_copy(&mut self, path: &str) {
-        self.uncompiled = vec![Uncompiled { path: path.into(), download: None }];
+        self.uncompiled = vec![Uncompiled { path: path.into(), download: None, program: None }];
         self.is_from_source = false;
     }
+}
+
+fn own_program(request: &Request, graph: &Graph<'_>) -> Option<String> {
+    let Kind::Build(build) = graph.kind(&graph.root) else { return None };
+    let program = build.recipe.steps.last()?.run.to_string();
+    let input = build.inputs.get(program.strip_prefix("/in/")?)?;
+
+    let mut copies =
+        graph.evaluation.sources.iter().filter(|source| Input::Nar(source.hash) == *input);
+    copies.find_map(|source| {
+        Some(source.path.strip_prefix(&request.root).ok()?.display().to_string())
+    })
 }
 
 fn lineages(graph: &Graph<'_>, inputs: &Inputs) -> BTreeMap<DerivationId, Lineage> {

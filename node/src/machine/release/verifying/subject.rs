@@ -93,6 +93,9 @@ impl Subject {
     /// Adds the content of an archive. It is foreign, so a build unpacks it.
     pub fn unpack(&mut self, call: &Call, path: &Path) -> Result<()> {
         let Some(Form::File(content)) = self.forms.first() else { return Ok(()) };
+        if content.starts_with(local::ignored::git::LFS_POINTER) {
+            return Err(crate::machine::error::extra::ExtraError::LfsPointer.into());
+        }
         if !is_packed(content) {
             return Ok(());
         }
