@@ -26,6 +26,7 @@ mod privacy;
 pub mod pushing;
 pub mod rival_versions;
 mod rotation;
+mod set_directories;
 mod survey;
 mod tables;
 pub mod updates;

@@ -11,6 +11,7 @@ use attest::judgement::TrustState;
 use eval::Mode;
 use protocol::{id::NarHash, name::Name};
 use store::Store;
+use tracing::debug;
 use trust::{
     group::{Document, PackageSet},
     resolve::{NodeState, Resolution},
@@ -19,8 +20,8 @@ use trust::{
 };
 
 use super::{
-    survey::{self, Examiner},
-    tables::{Signed, Tables},
+    survey::{self, Examiner, PackageKey},
+    tables::{Finding, Tables},
     upkeep::{self, Age, Limits, Package, Set},
 };
 use crate::machine::{Call, Project, Result};
@@ -35,6 +36,7 @@ pub(super) struct Job {
     is_listed: bool,
     /// The attribute's position in its set.
     position: usize,
+    /// `true` if this member builds the package without waiting for others.
     is_share: bool,
     /// `true` if the set has been replaced, and the job only restores a lost output.
     is_repair: bool,
@@ -49,7 +51,8 @@ pub(super) struct Agenda {
     /// `false` if the user has named the packages.
     is_whole: bool,
     turns: Turns,
-    /// The time at which the work began. The others may have begun just then, too.
+    /// The time at which the work began. Other members count as active from then on, because they
+    /// may have begun at the same time.
     begun: u64,
     /// Orders the checks, so that a liar cannot know which package comes last.
     lots: RandomState,
@@ -59,6 +62,7 @@ pub(super) struct Agenda {
 pub(super) struct Finished {
     /// The jobs for which the member's last report has an entry.
     pub(super) signed: Vec<Job>,
+    /// The jobs that only an evaluation has shown to be finished.
     pub(super) unsigned: Vec<Job>,
     /// The outputs and the sources that are in the store.
     pub(super) archives: BTreeSet<NarHash>,
@@ -84,6 +88,7 @@ impl Agenda {
     pub(super) fn new(call: &Call, group: Document, member: Name, only: &[String]) -> Result<Self> {
         let begun = attest::now();
         let turns = Turns::from_document(&group);
+
         let mut jobs = Vec::new();
         for set in survey::live_sets(&group) {
             let root = call.set_directory(set)?;
@@ -101,6 +106,7 @@ impl Agenda {
                 tally: Tally::default(),
             }));
         }
+
         Ok(Self {
             group,
             member,
@@ -112,11 +118,12 @@ impl Agenda {
         })
     }
 
-    /// Removes the jobs for which this store has its own votes and all archives. Adds a job for each
-    /// lost output of a replaced set that users still get.
+    /// Removes the jobs for which this store has its own votes and all archives. Adds a job for
+    /// each lost output of a replaced set that users still get.
     pub(super) fn take_finished(&mut self, call: &Call, store: &Arc<Store>) -> Result<Finished> {
         let examiner = Examiner::new(call, store, &self.group)?;
         let mut tables = Tables::new(call, store, &self.group, Default::default())?;
+
         let mut sets = Vec::new();
         let mut evaluated = BTreeSet::new();
         for (jobs, age) in
@@ -124,36 +131,33 @@ impl Agenda {
         {
             let mut packages = Vec::new();
             for job in jobs {
-                packages.push(match tables.own_package(&job.set, &job.attribute) {
-                    Signed::Known(package) => examiner.take_stock(&job.set, package),
-                    // A package may be finished as a part of another. That is worth a look only if it was named.
-                    Signed::Absent if self.is_whole => {
+                packages.push(match tables.own_package(&job.set, &job.attribute)? {
+                    Finding::Known(package) => examiner.take_stock(&job.set, package),
+                    // A package without an entry may have been built as a part of another. Finding
+                    // out takes an evaluation, which is done only if the user has named it.
+                    Finding::Absent if self.is_whole => {
                         Package { attribute: job.attribute.clone(), ..Package::default() }
                     }
-                    Signed::Absent | Signed::Open => {
-                        evaluated.insert((job.set.nar, job.attribute.clone()));
+                    Finding::Absent | Finding::Open => {
+                        evaluated.insert(job.key());
                         examiner.examine(&job.set, &job.attribute)?.package
                     }
                 });
             }
             sets.push(Set { archive: jobs[0].set.archive(), age, packages, pages: Vec::new() });
         }
+
         if self.is_whole && !sets.is_empty() {
-            sets.extend(examiner.past_sets(&sets[0])?);
+            sets.extend(survey::past_sets(&examiner, &sets[0])?);
         }
 
-        let plan = upkeep::plan(
-            &sets,
-            &survey::stored(store, &self.group)?,
-            &BTreeSet::new(),
-            Limits::NONE,
-        );
-        let is_finished = |job: &mut Job| {
+        let stored = survey::stored(store, &self.group)?;
+        let plan = upkeep::plan(&sets, &stored, &BTreeSet::new(), Limits::NONE);
+        let finished = self.jobs.extract_if(.., |job| {
             plan.build.get(&job.set.nar).is_none_or(|names| !names.contains(&job.attribute))
-        };
-        let finished = self.jobs.extract_if(.., is_finished);
-        let (unsigned, signed) =
-            finished.partition(|job| evaluated.contains(&(job.set.nar, job.attribute.clone())));
+        });
+        let (unsigned, signed) = finished.partition(|job| evaluated.contains(&job.key()));
+
         for set in call.known_sets()? {
             if let Some(attributes) = plan.build.get(&set.nar)
                 && survey::live_sets(&self.group).all(|live| live.nar != set.nar)
@@ -194,36 +198,65 @@ impl Agenda {
         Ok(())
     }
 
+    /// Returns the most urgent job, or `None` if no job is left.
     pub(super) fn next(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Turn>> {
         if let Some(index) = self.jobs.iter().position(|job| job.is_share) {
             return Ok(Some(Turn { index, duty: Duty::Share }));
         }
+
         let onlooker = call.onlooker(&self.group);
         let trust = onlooker.judgement(store, None)?;
-        let is_at_work = |member: &Name| {
-            let last_seen = trust.voters().as_of(member).unwrap_or(0).max(self.begun);
-            attest::now() < last_seen + SILENCE_MAX.as_secs()
-        };
-        let urgency = |job: &Job| {
-            let duty = self.turns.duty(&self.member, job.position, &job.tally, is_at_work);
-            let place = (duty != Duty::Check).then(|| self.turns.place(&self.member, job.position));
-            Urgency { duty, place, lot: self.lots.hash_one(&job.attribute) }
-        };
-        // Counting votes needs an evaluation, so only the jobs that might be next are counted again.
+
+        // Counting votes needs an evaluation, so only the jobs that might be next are counted
+        // again.
         let mut counted = BTreeSet::new();
-        while let Some((index, job)) =
-            self.jobs.iter_mut().enumerate().min_by_key(|(_, job)| urgency(job))
-        {
+        while let Some(index) = self.most_urgent(&trust) {
+            let job = &self.jobs[index];
             if job.tally.is_accepted || !counted.insert(index) {
-                return Ok(Some(Turn { index, duty: urgency(job).duty }));
+                return Ok(Some(Turn { index, duty: self.urgency(job, &trust).duty }));
             }
-            job.tally = job.resolve(&onlooker, &trust).as_ref().map(tally).unwrap_or_default();
+
+            self.jobs[index].tally = match job.resolve(&onlooker, &trust) {
+                Ok(resolution) => tally(&resolution),
+                // The evaluation may need a build first. If the package is broken, the member's own
+                // build reports that.
+                Err(error) => {
+                    debug!(job.attribute, %error, "cannot count the votes for a package");
+                    Tally::default()
+                }
+            };
         }
         Ok(None)
+    }
+
+    fn most_urgent(&self, trust: &TrustState) -> Option<usize> {
+        (0..self.jobs.len()).min_by_key(|index| self.urgency(&self.jobs[*index], trust))
+    }
+
+    fn urgency(&self, job: &Job, trust: &TrustState) -> Urgency {
+        let duty = self
+            .turns
+            .duty(&self.member, job.position, &job.tally, |member| self.is_at_work(member, trust));
+        let place = if duty == Duty::Check {
+            None
+        } else {
+            Some(self.turns.place(&self.member, job.position))
+        };
+        Urgency { duty, place, lot: self.lots.hash_one(&job.attribute) }
+    }
+
+    /// Returns `false` if a member has been silent for so long that others take over its share.
+    fn is_at_work(&self, member: &Name, trust: &TrustState) -> bool {
+        let last_seen = trust.voters().as_of(member).unwrap_or(0).max(self.begun);
+        attest::now() < last_seen + SILENCE_MAX.as_secs()
     }
 }
 
 impl Job {
+    fn key(&self) -> PackageKey {
+        PackageKey { set: self.set.nar, attribute: self.attribute.clone() }
+    }
+
     /// Marks the archives that a build has left, and returns its outputs and sources among them.
     pub(super) fn take_stock(
         &self,
@@ -240,8 +273,8 @@ impl Job {
             .collect())
     }
 
-    /// Notes the job's packages for the next report, if the group has reports. `builder` counts only the
-    /// votes of one member.
+    /// Notes the job's packages for the next report, if the group has reports. `builder` counts
+    /// only the votes of one member.
     pub(super) fn note(&self, builder: &Call, store: &Arc<Store>) -> Result<()> {
         if self.set.catalogue().is_none() {
             return Ok(());
@@ -252,29 +285,46 @@ impl Job {
     /// Returns a call whose time is up as soon as the group no longer asks `member` for this job.
     pub(super) fn until_withdrawn(&self, call: &Call, member: &Name) -> Call {
         let reader = call.unattended().within_store();
-        let machine = call.machine.clone();
         let member = member.clone();
-        let Self { set, attribute, is_repair, is_listed, .. } = self.clone();
+        let job = self.clone();
 
-        let is_wanted = move |group: Document| {
-            let mut live = survey::live_sets(&group).filter(|live| live.nar == set.nar);
-            let builds = |live: &PackageSet| {
-                !is_listed
-                    || live.attributes == set.attributes
-                    || reader.may_be_built(live, &attribute).unwrap_or(true)
-            };
-            group.members().get(&member).is_some() && (is_repair || live.any(builds))
-        };
-        let is_withdrawn =
-            move || machine.group().is_ok_and(|group| !group.is_some_and(&is_wanted));
-        call.with(|request| request.is_withdrawn = Some(Arc::new(is_withdrawn)))
+        let is_withdrawn = Arc::new(move || match job.is_wanted(&reader, &member) {
+            Ok(is_wanted) => !is_wanted,
+            // A long build must not be lost to a catalogue that has not arrived yet. The error
+            // stays out of the log, because it may quote the group's document.
+            Err(_) => {
+                debug!(job.attribute, "cannot tell whether the group still wants a package");
+                false
+            }
+        });
+        call.with(|request| request.is_withdrawn = Some(is_withdrawn))
     }
 
-    /// Returns `None` if the package cannot be evaluated without a build, or not at all.
-    fn resolve(&self, onlooker: &Call, trust: &TrustState) -> Option<Resolution> {
+    /// Returns `true` if the store's current version of the group asks `member` for this job.
+    fn is_wanted(&self, reader: &Call, member: &Name) -> Result<bool> {
+        let Some(group) = reader.machine.group()? else { return Ok(false) };
+        if group.members().get(member).is_none() {
+            return Ok(false);
+        }
+        if self.is_repair {
+            return Ok(true);
+        }
+
+        for live in survey::live_sets(&group).filter(|live| live.nar == self.set.nar) {
+            if !self.is_listed
+                || live.attributes == self.set.attributes
+                || reader.may_be_built(live, &self.attribute)?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn resolve(&self, onlooker: &Call, trust: &TrustState) -> Result<Resolution> {
         let (_, evaluation) =
-            onlooker.evaluate(&Project::at(&self.root), Some(&self.attribute), Mode::Build).ok()?;
-        onlooker.machine.resolve(trust, &evaluation).ok()
+            onlooker.evaluate(&Project::at(&self.root), Some(&self.attribute), Mode::Build)?;
+        onlooker.machine.resolve(trust, &evaluation)
     }
 }
 
@@ -291,22 +341,23 @@ impl Call {
 
 /// Counts the members that have voted on all roots.
 fn tally(resolution: &Resolution) -> Tally {
-    let count_votes = |verdict: &Verdict| {
-        let votes = verdict.reasoning.sides.iter().flat_map(|side| &side.votes);
-        Tally {
-            voters: votes.map(|vote| vote.voter.clone()).collect(),
-            is_accepted: verdict.accepted().is_some(),
-        }
-    };
     let roots = resolution.nodes.iter().filter(|node| node.root).map(|node| match &node.state {
         NodeState::Accepted { verdict, .. } | NodeState::Execute { verdict, .. } => {
             count_votes(verdict)
         }
         NodeState::Blocked { .. } => Tally::default(),
     });
-    let both = |one: Tally, other: Tally| Tally {
-        voters: &one.voters & &other.voters,
-        is_accepted: one.is_accepted && other.is_accepted,
-    };
-    roots.reduce(both).unwrap_or_default()
+    roots.reduce(intersect).unwrap_or_default()
+}
+
+fn count_votes(verdict: &Verdict) -> Tally {
+    let votes = verdict.reasoning.sides.iter().flat_map(|side| &side.votes);
+    Tally {
+        voters: votes.map(|vote| vote.voter.clone()).collect(),
+        is_accepted: verdict.accepted().is_some(),
+    }
+}
+
+fn intersect(one: Tally, other: Tally) -> Tally {
+    Tally { voters: &one.voters & &other.voters, is_accepted: one.is_accepted && other.is_accepted }
 }

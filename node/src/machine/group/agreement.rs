@@ -25,7 +25,8 @@ pub struct OpenChange {
 impl Machine {
     /// Returns `None` if the store's group has the agreed rule, or if there is no group.
     pub fn open_change(&self) -> Result<Option<OpenChange>> {
-        self.group()?.map_or(Ok(None), |current| self.change_to(&current))
+        let Some(current) = self.group()? else { return Ok(None) };
+        self.change_to(&current)
     }
 
     /// Returns the change that agreeing to a version would mean, if any.
@@ -66,31 +67,33 @@ impl Call {
         };
 
         // The user's own policy stays, but its names mean the keys that were agreed.
-        let is_own = |policy: &&Value| **policy != chain.current().terms().policy;
-        let policy = policy.filter(is_own).unwrap_or(&agreed.terms().policy);
+        let own_policy = policy.filter(|policy| **policy != chain.current().terms().policy);
+        let policy = own_policy.unwrap_or(&agreed.terms().policy);
+
         let mut roster = self.agreed_roster(agreed, chain.current())?;
         let compiled = Policy::compile(policy, &roster, attest::now()).or_else(|_| {
-            // The user has named a member who has joined since then.
+            // The user's policy may name a member who has joined since the agreed version. Adding a
+            // name or a key that the roster already has fails, which keeps the agreed entry.
             for (name, attester) in trust.roster().iter() {
                 let _ = roster.add(name.clone(), attester.clone());
             }
             Policy::compile(policy, &roster, attest::now())
         });
 
-        match compiled {
-            Ok(compiled) => Ok(trust.with_agreed(agreed, compiled, &roster)?),
-            // Only the new version gives that policy a meaning, as with a new pool of members.
-            Err(_) => {
-                let rule = Policy::compile(&agreed.terms().policy, &roster, attest::now());
-                Ok(trust.with_agreed(agreed, rule.map_err(TrustStateError::Policy)?, &roster)?)
-            }
-        }
+        // If only the new version gives the user's policy a meaning, for example through a new pool
+        // of members, the agreed version's own policy applies.
+        let compiled = compiled
+            .or_else(|_| Policy::compile(&agreed.terms().policy, &roster, attest::now()))
+            .map_err(TrustStateError::Policy)?;
+        Ok(trust.with_agreed(agreed, compiled, &roster)?)
     }
 
-    /// Returns the user's roster with the members of `agreed`. A renewal extends their time too.
+    /// Returns the user's roster with the members of `agreed`. They expire with `current`, so
+    /// renewing the group renews them too.
     fn agreed_roster(&self, agreed: &Document, current: &Document) -> Result<Roster> {
         let own = self.machine.keys().attesters()?;
         let expires = current.terms().expires;
+
         // The user may have given a former member's name to another builder.
         let mut roster = agreed
             .extend_until(&self.machine.roster().read()?, &own, expires)
@@ -99,7 +102,8 @@ impl Call {
         Ok(roster)
     }
 
-    /// Moves the agreed rule on, as far as the approvals in `trust` allow. Returns `true` if it moved.
+    /// Moves the agreed rule on, as far as the approvals in `trust` allow. Returns `true` if it
+    /// moved.
     pub(super) fn advance_agreement(&self, trust: &TrustState, chain: &Chain) -> Result<bool> {
         let home = self.machine.home();
         let agreed = Agreement::read(home, chain)?.agreed(chain);

@@ -1,7 +1,7 @@
 //! Notices that members follow another branch of the group, and ends such a split (SPEC §24.2).
 //!
-//! A machine asks its sources only for later numbers, so it would never see a rival of a version that
-//! it has. The members' acknowledgements name such a rival by its hash.
+//! A machine asks its sources only for later numbers, so it would never see a rival of a version
+//! that it has. The members' acknowledgements name such a rival by its hash.
 
 use std::sync::Arc;
 
@@ -16,7 +16,8 @@ use super::{
 use crate::machine::{Call, Error, Event, Machine, MemberError, Result};
 
 impl Call {
-    /// Looks for other branches. Returns `true` if a split has ended, or if the store's chain has changed.
+    /// Looks for other branches. Returns `true` if a split has ended, or if the store's chain has
+    /// changed.
     pub(super) fn compare_branches(&self, store: &Arc<Store>, own: &Chain) -> Result<bool> {
         let machine = &self.machine;
         let trust = self.onlooker(own.current()).judgement(store, None)?;
@@ -35,6 +36,7 @@ impl Call {
         for known in split.iter().flatten() {
             tips.push(self.last_successor(known)?);
         }
+
         // The longest branch may end all others.
         tips.sort_by_key(|tip| std::cmp::Reverse(tip.terms().number));
 
@@ -45,15 +47,18 @@ impl Call {
                 }
                 continue;
             };
-            let has = |version: &Document| branch.find(&version.acknowledgement()).is_some();
-            let ends_split =
-                split.iter().flatten().all(|known| has(known) || branch.outranks(known));
+
+            let ends_split = split
+                .iter()
+                .flatten()
+                .all(|known| contains(&branch, known) || branch.outranks(known));
             if ends_split && machine.switch_branch(own, &branch)? {
                 return Ok(true);
             }
 
-            let mut left = dismissed.iter().filter(|known| own.lacks(&known.acknowledgement()));
-            let has_ended = own.outranks(branch.current()) || left.any(has);
+            let mut rejected = dismissed.iter().filter(|known| own.lacks(&known.acknowledgement()));
+            let has_ended =
+                own.outranks(branch.current()) || rejected.any(|known| contains(&branch, known));
             // A retired admin's key and one member must not be able to stop a working group.
             let matters = own.has_admin_on(&branch) || !trust.policy().has_quorum(trust.voters());
             if split.is_none() && !has_ended && matters {
@@ -71,8 +76,7 @@ impl Call {
     fn offers_for_next(&self, own: &Document) -> Result<Vec<Document>> {
         let number = own.terms().number + 1;
         let files = self.block_on(self.machine.handle().versions(number, None))?;
-        let offers = files.iter().flat_map(|file| Document::parse(file.as_bytes()));
-        Ok(offers
+        Ok(versions::parse_offers(&files)
             .filter(|offer| offer.first() == own.first() && offer.terms().number == number)
             .collect())
     }
@@ -86,31 +90,40 @@ impl Call {
                 Ok::<_, GroupError>(chain)
             })??;
         }
+
         let known = chain.current().terms().number;
         self.advance_by_nodes(&mut chain, known, None)?;
         Ok(chain.current().clone())
     }
 
-    /// Returns the valid chain that leads from a version of `own` to `tip`, if the sources have one.
+    /// Returns the valid chain that leads from a version of `own` to `tip`, if the sources have
+    /// one.
     pub(super) fn trace(&self, own: &Chain, tip: Document) -> Result<Option<Chain>> {
         let mut sources = Sources::new(self)?;
         let mut wanted = versions::previous(&tip);
         let mut branch = vec![tip];
 
-        while let Some(version) = wanted.filter(|_| branch.len() <= versions::DOWNLOADS_MAX) {
+        while branch.len() <= versions::DOWNLOADS_MAX
+            && let Some(version) = wanted
+        {
             if own.find(&version).is_some() {
                 let common = own
                     .versions()
                     .iter()
                     .take_while(|known| known.terms().number <= version.number);
                 let all = common.cloned().chain(branch.into_iter().rev());
+                // Anyone can offer versions, so a branch that fails verification is simply no
+                // branch.
                 return Ok(Chain::from_versions(own.versions()[0].clone(), all, attest::now()).ok());
             }
-            // A store that has joined on a branch must first learn where that has begun.
+
+            // The branches part before the version at which this store joined. The caller tries
+            // again once the store has the earlier versions.
             if version.number < own.versions()[0].terms().number {
                 self.complete_history()?;
                 break;
             }
+
             let Some(found) = sources.get(version)? else { break };
             wanted = versions::previous(&found);
             branch.push(found);
@@ -124,10 +137,16 @@ impl Call {
             Err(fork @ Error::Group(GroupError::Fork(_))) => fork,
             latest => return latest,
         };
+
         let tips = rival_versions::find(&self.machine)?;
-        let is_tip = |own: &Document| tips.iter().flatten().any(|tip| tip.id() == own.id());
+        if let Some(own) = self.machine.group()?
+            && tips.iter().flatten().any(|tip| tip.id() == own.id())
+        {
+            return Ok(Some(own));
+        }
+
         // A store that has adopted neither branch would only begin a third one.
-        self.machine.group()?.filter(is_tip).map(Some).ok_or(fork)
+        Err(fork)
     }
 }
 
@@ -135,7 +154,7 @@ impl Machine {
     /// Replaces the store's chain. Returns `false` if that needs the user's consent.
     fn switch_branch(&self, own: &Chain, branch: &Chain) -> Result<bool> {
         let mut agreed = Agreement::read(self.home(), own)?.agreed(own);
-        if branch.find(&own.current().acknowledgement()).is_none() {
+        if !contains(branch, own.current()) {
             // Versions that an admin has lost with a disk must not silently undo a later fix.
             if rival_versions::has_chosen_against(self, own.current(), branch)? {
                 return Ok(false);
@@ -152,6 +171,7 @@ impl Machine {
             if stored.chain != *own {
                 return Ok(stored);
             }
+
             let mut switched = Membership { chain: branch.clone(), ..stored };
             switched.forget_removed_address();
             self.mark_privacy(&switched, None)?;
@@ -162,4 +182,8 @@ impl Machine {
         })?;
         Ok(true)
     }
+}
+
+fn contains(branch: &Chain, version: &Document) -> bool {
+    branch.find(&version.acknowledgement()).is_some()
 }

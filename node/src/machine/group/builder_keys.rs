@@ -1,6 +1,11 @@
 //! The keys of members that have no disk of their own.
 
-use std::{collections::BTreeSet, fs, io::Write as _, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{self, Write as _},
+    path::Path,
+};
 
 use attest::key::KeyFile;
 use local::records::Records;
@@ -8,10 +13,12 @@ use mirror::diskless;
 use platform::paths::Real as _;
 use protocol::key::AttesterKey;
 use store::Store;
+use tracing::warn;
 use trust::group::Document;
 
 use crate::machine::{Machine, MemberError, Result, error::extra::ExtraError};
 
+/// The name of the only record in `signers.json`.
 const RECORD: &str = "keys";
 
 impl Machine {
@@ -19,18 +26,28 @@ impl Machine {
     pub fn create_builder(&self, place: &Path, key_file: &Path) -> Result<AttesterKey> {
         let store = self.store()?;
         let to = self.destination(&store, place)?;
-        let failed = |error| MemberError::KeyFile(key_file.into(), error);
-        let directory =
-            std::path::absolute(key_file)?.with_file_name(".").real().map_err(failed)?;
+
+        let directory = std::path::absolute(key_file)?
+            .with_file_name(".")
+            .real()
+            .map_err(|error| MemberError::KeyFile(key_file.into(), error))?;
+        // A `place` that is no local directory, such as a bucket, cannot contain the key file.
         if place.real().is_ok_and(|place| directory.starts_with(place)) {
             return Err(MemberError::KeyInMirror(key_file.into()).into());
         }
+
         let key = KeyFile::generate()?;
-        let mut file = platform::files::temporary_in(&directory, platform::files::Readers::Owner)
-            .and_then(|temporary| Ok(temporary.persist_noclobber(key_file)?))
-            .map_err(failed)?;
-        file.write_all(key.to_text().as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
-        diskless::create(&to, key.attester()).inspect_err(|_| _ = fs::remove_file(key_file))?;
+        write_new_key(&key, &directory, key_file)
+            .map_err(|error| MemberError::KeyFile(key_file.into(), error))?;
+
+        if let Err(error) = diskless::create(&to, key.attester()) {
+            // A key without a home is useless, and its file would block the next attempt.
+            if let Err(error) = fs::remove_file(key_file) {
+                warn!(%error, "cannot remove the unused key file");
+            }
+            return Err(error.into());
+        }
+
         self.written().note(key_file);
         self.written().note(place);
         Ok(key.attester())
@@ -45,8 +62,8 @@ impl Machine {
         Ok(self.signers_file().read()?.remove(RECORD).unwrap_or_default())
     }
 
-    /// Records that a key from a file is about to sign this store's builds. Other machines cannot tell
-    /// that two members have signed one execution, so this fails if another member signs them.
+    /// Records that a key from a file is about to sign this store's builds. Other machines cannot
+    /// tell that two members have signed one execution, so this fails if another member signs them.
     pub(super) fn sign_as(
         &self,
         store: &Store,
@@ -57,7 +74,7 @@ impl Machine {
         if own.contains(&key) || group.is_some_and(|group| group.terms().admins.contains(&key)) {
             return Err(MemberError::KeyInUse(key).into());
         }
-        if !store.realisations()?.flatten().any(|built| store.is_shared_action(&built.action)) {
+        if !has_shared_build(store)? {
             return Ok(());
         }
 
@@ -77,4 +94,21 @@ impl Machine {
         }
         Ok(())
     }
+}
+
+/// Writes a file in `directory` that only its owner can read. Fails if `path` exists.
+fn write_new_key(key: &KeyFile, directory: &Path, path: &Path) -> io::Result<()> {
+    let temporary = platform::files::temporary_in(directory, platform::files::Readers::Owner)?;
+    let mut file = temporary.persist_noclobber(path)?;
+    file.write_all(key.to_text().as_bytes())?;
+    file.sync_all()
+}
+
+fn has_shared_build(store: &Store) -> Result<bool> {
+    for built in store.realisations()? {
+        if store.is_shared_action(&built?.action) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -1,6 +1,7 @@
 //! Asks the mirrors and the nodes for new versions of the group and for new votes, and reports who
 //! is silent.
 
+mod mirrors;
 mod round;
 
 use std::{
@@ -8,24 +9,22 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::{agreement::Agreement, briefing::Tail, key::Doubt};
-use mirror::{Address, Fault, LightFeeds, Mirrors, Wanted};
+use attest::key::Doubt;
+use mirror::{Fault, LightFeeds, Mirrors};
 use net::{control::NodeClient, driver::NodeStatus};
-use protocol::secret::Secret;
 use store::Store;
-use trust::group::{Chain, GroupError};
+use trust::group::GroupError;
 
+pub(super) use self::mirrors::advance;
 use self::round::{Attempt, Round};
 use crate::{
     machine::{
         Call, Error, Event, Result, Standing,
         error::extra::ExtraError,
-        group::{logins, nodes::NodesAsked, rival_versions, updates},
+        group::{nodes::NodesAsked, rival_versions, updates},
         notice::Notice,
-        purpose::Feeds,
     },
-    rebuild::mirrored::CurrentMirrors,
-    supplier::{Explained, Mirrored, Suppliers, on_thread},
+    supplier::{Explained, Suppliers},
 };
 
 /// Minimum interval between two rounds of requests.
@@ -65,7 +64,8 @@ impl Contact {
 
     /// Returns the first fault of each mirror, or `None` if the machine is offline.
     pub(super) fn faults(&self) -> Option<Vec<Arc<Fault>>> {
-        self.mirrors.is_some().then(|| lock(&self.faults).clone())
+        self.mirrors.as_ref()?;
+        Some(lock(&self.faults).clone())
     }
 
     /// Returns `true` if the machine is online, but neither a mirror nor a node works.
@@ -75,8 +75,10 @@ impl Contact {
 
     /// Returns the error for a source that may have votes or archives which it has not sent.
     pub(crate) fn unreached(&self) -> Option<ExtraError> {
-        let mirror = self.mirrors.as_ref()?.unreached().map(ExtraError::Unreached);
-        mirror.or(self.is_cut_off().then_some(ExtraError::NodesUnreached))
+        if let Some(mirror) = self.mirrors.as_ref()?.unreached() {
+            return Some(ExtraError::Unreached(mirror));
+        }
+        if self.is_cut_off() { Some(ExtraError::NodesUnreached) } else { None }
     }
 }
 
@@ -87,9 +89,12 @@ fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Call {
     /// Returns the mirrors and the peers of `node`. The mirrors come first, unless one is failing.
     pub fn suppliers(&self, store: &Arc<Store>, node: Option<&NodeClient>) -> Result<Suppliers> {
-        let peers =
-            node.map(|node| Explained { node: node.clone(), handle: self.machine.handle() });
-        let mut suppliers = Suppliers(Vec::from_iter(peers.map(|peers| Arc::new(peers) as _)));
+        let mut suppliers = Suppliers(Vec::new());
+        if let Some(node) = node {
+            let peers = Explained { node: node.clone(), handle: self.machine.handle() };
+            suppliers.0.push(Arc::new(peers));
+        }
+
         if let Some(mirrors) = self.mirrors() {
             let has_nodes = self.last_contact().is_some_and(|contact| contact.nodes.has_answer);
             let place =
@@ -130,13 +135,16 @@ impl Call {
         let has_insisted = lock(&self.request.contact)
             .as_ref()
             .is_some_and(|contact| contact.timeouts == Timeouts::Long);
-        let Some(mirror) =
-            self.mirrors().and_then(|mirrors| mirrors.unreached()).filter(|_| !has_insisted)
-        else {
+        if has_insisted {
+            return Ok(false);
+        }
+        let Some(mirror) = self.mirrors().and_then(|mirrors| mirrors.unreached()) else {
             return Ok(false);
         };
+
         self.machine.tell(Notice::WaitingForMirror(&mirror));
-        self.contact_sources(store, Timeouts::Long).map(|()| true)
+        self.contact_sources(store, Timeouts::Long)?;
+        Ok(true)
     }
 
     /// Runs a round of requests, and adopts the new versions of the group that it brings.
@@ -165,6 +173,7 @@ impl Call {
                 Attempt::NoSource => return Ok(()),
             }
         };
+
         if contact.light.is_none() {
             contact.light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
         }
@@ -180,12 +189,14 @@ impl Call {
         Ok(())
     }
 
-    /// Records what follows from the members' new statements. Returns the resulting standing.
+    /// Updates the admitted nodes and the agreed rule from the members' new statements. Returns the
+    /// resulting standing.
     fn record_news(&self, store: &Arc<Store>) -> Result<Option<Standing>> {
         let Some((standing, group)) = self.standing(store)?.zip(self.machine.group_file().read()?)
         else {
             return Ok(None);
         };
+
         self.machine.record_admission(&standing)?;
         if self.advance_agreement(&standing.trust, &group.chain)? {
             return self.standing(store);
@@ -193,45 +204,8 @@ impl Call {
         Ok(Some(standing))
     }
 
-    /// Stores the mirrors' votes, and returns what else they have.
-    fn read_mirrors(
-        &self,
-        store: &Arc<Store>,
-        mirrors: Arc<Mirrors>,
-        chain: Option<Chain>,
-    ) -> Result<MirrorNews> {
-        let is_brief = self.is_brief()?;
-        let supplier = self.mirrored(store, mirrors.clone())?;
-        let former = chain.as_ref().map(|chain| self.former_feeds(&supplier, chain)).transpose()?;
-        let versions = on_thread(move || chain.map_or(Ok(None), |chain| advance(&mirrors, chain)));
-        let (versions, votes) =
-            self.block_on(futures::future::join(versions, supplier.update(is_brief)))?;
-        if let Some(both) = supplier.mirrors.split() {
-            rival_versions::remember(&self.machine, both)?;
-        }
-        let mut tails = votes?;
-        if let Some(former) = former.filter(|former| !former.wanted.keys.is_empty()) {
-            tails.extend(self.block_on(former.update(is_brief))??);
-        }
-        Ok(MirrorNews { longer: versions?, tails })
-    }
-
-    /// Returns the supplier of former members' feeds. They are read whole, because a claim that an
-    /// excerpt withholds would count as a dissent.
-    fn former_feeds(&self, current: &Mirrored, chain: &Chain) -> Result<Mirrored> {
-        let agreement = Agreement::read(self.machine.home(), chain)?;
-        let keys = if current.wanted.is_light {
-            agreement.awaited_members(chain)
-        } else {
-            agreement.relayed_members(chain)
-        };
-        let wanted =
-            Wanted { keys: Vec::from_iter(keys), is_light: false, ..current.wanted.clone() };
-        Ok(Mirrored { wanted, ..current.clone() })
-    }
-
-    /// Lets a member sign again after a reboot, if its feed reaches others only through mirrors, and
-    /// all of them have answered (SPEC §10.7). `node` is the status of the running node.
+    /// Lets a member sign again after a reboot, if its feed reaches others only through mirrors,
+    /// and all of them have answered (SPEC §10.7). `node` is the status of the running node.
     pub(crate) fn confirm_feed(&self, contact: &Contact, node: Option<&NodeStatus>) -> Result<()> {
         let Self { machine, request } = self;
         let keys = machine.keys();
@@ -250,12 +224,13 @@ impl Call {
         Ok(())
     }
 
+    /// Returns the status of the store's node, or `None` if no node listens on its socket.
     fn running_status(&self) -> Result<Option<NodeStatus>> {
         let Ok(node) = NodeClient::connect(self.machine.home()) else { return Ok(None) };
         Ok(self.block_on(node.status())?.map(Some)?)
     }
 
-    /// Makes the last round of another call that of this one.
+    /// Lets this call reuse the last round of requests of `other`.
     pub(super) fn take_contact_from(&self, other: &Self) {
         *lock(&self.request.contact) = other.last_contact();
     }
@@ -264,146 +239,4 @@ impl Call {
     pub(super) fn forget_mirrors(&self) {
         *lock(&self.request.contact) = None;
     }
-
-    /// Returns a call that can download single versions, although a split makes each round fail.
-    pub(super) fn despite_split(&self, typed: Option<Address>, chain: &Chain) -> Result<Self> {
-        Ok(self.with_contact(&self.new_contact(typed, Some(chain), Timeouts::Short)?))
-    }
-
-    /// Returns the mirrors of a group that the store need not have joined.
-    pub(super) fn mirrors_of(
-        &self,
-        typed: Option<Address>,
-        chain: Option<&Chain>,
-    ) -> Result<Option<Arc<Mirrors>>> {
-        Ok(self.new_contact(typed, chain, Timeouts::Short)?.mirrors)
-    }
-
-    /// Returns the mirrors for a task that outlasts the group's versions, and a mirror's faults.
-    pub(crate) fn current_mirrors(&self) -> CurrentMirrors {
-        let call = self.unattended();
-        let last = Mutex::new(None::<Contact>);
-
-        Arc::new(move || {
-            let mut last = lock(&last);
-            if last.as_ref().is_none_or(|contact| contact.at.elapsed() >= CONTACT_INTERVAL) {
-                *last = call.group_contact().map_err(std::io::Error::other)?;
-            }
-            Ok(last
-                .as_ref()
-                .filter(|contact| contact.has_mirrors)
-                .and_then(|contact| contact.mirrors.clone()))
-        })
-    }
-
-    fn group_contact(&self) -> Result<Option<Contact>> {
-        let Some(group) = self.machine.group_file().read()? else { return Ok(None) };
-        let typed = group.address.as_ref().and_then(|text| text.parse().ok());
-        self.new_contact(typed, Some(&group.chain), Timeouts::Short).map(Some)
-    }
-
-    /// Returns the mirror of a link. A node's web server wants the secret of its private group.
-    pub(super) fn mirror_of_link(
-        &self,
-        address: Address,
-        secret: Option<Secret>,
-    ) -> Result<Option<Arc<Mirrors>>> {
-        Ok(self.contact_with_secret(Some(address), None, secret, Timeouts::Short)?.mirrors)
-    }
-
-    /// Prepares a round of requests. `typed` is the address in a link, beside the mirrors in `chain`.
-    fn new_contact(
-        &self,
-        typed: Option<Address>,
-        chain: Option<&Chain>,
-        timeouts: Timeouts,
-    ) -> Result<Contact> {
-        self.contact_with_secret(
-            typed,
-            chain,
-            chain.and_then(|chain| chain.current().secret()),
-            timeouts,
-        )
-    }
-
-    fn contact_with_secret(
-        &self,
-        typed: Option<Address>,
-        chain: Option<&Chain>,
-        secret: Option<Secret>,
-        timeouts: Timeouts,
-    ) -> Result<Contact> {
-        let config = self.machine.config()?.fetch;
-        let faults = Faults::default();
-        let seen = faults.clone();
-        let frontend = self.machine.frontend.clone();
-        let report = Arc::new(move |fault: Fault| {
-            let mut seen = lock(&seen);
-            if seen.iter().all(|earlier| earlier.mirror != fault.mirror) {
-                frontend.notify(Event::Mirror(&fault));
-                seen.push(fault.into());
-            }
-        });
-        let listed = chain.map_or(&[][..], |chain| &chain.current().terms().mirrors);
-        let has_mirrors = typed.is_some() || !listed.is_empty();
-        let is_online = !self.request.offline && !config.offline;
-        let logins = is_online.then(|| logins::read(&self.machine)).transpose()?;
-        let mirrors = logins.map(|mut logins| {
-            // The mirror of an author is no reader of the group.
-            let own =
-                typed.iter().filter(|_| self.request.author.is_none()).map(ToString::to_string);
-            for address in own.chain(listed.iter().cloned()) {
-                secret.inspect(|secret| logins.add_for_group(&address, &secret.login()));
-            }
-            Mirrors::new(&config, typed, listed, report)
-                .with(&logins, self.request.mirror_copy.as_deref(), timeouts == Timeouts::Long)
-                .into()
-        });
-        Ok(Contact {
-            at: Instant::now(),
-            mirrors,
-            timeouts,
-            faults,
-            light: None,
-            nodes: NodesAsked::default(),
-            has_mirrors,
-            is_brief: self.is_brief()?,
-        })
-    }
-
-    /// Returns the mirrors as a supplier, with the feeds that this call wants.
-    fn mirrored(&self, store: &Arc<Store>, mirrors: Arc<Mirrors>) -> Result<Mirrored> {
-        let group = self.machine.group()?.map(Arc::new);
-        let members =
-            group.iter().flat_map(|group| group.members().iter()).map(|(_, member)| member.key);
-        let keys = self
-            .request
-            .author
-            .as_ref()
-            .map_or_else(|| members.collect(), |author| vec![author.key]);
-        let own = self.machine.keys().attesters()?;
-        let is_light = self.request.feeds == Feeds::Excerpts
-            && group.iter().all(|group| group.member(&own).is_none());
-        Ok(Mirrored {
-            mirrors,
-            store: store.clone(),
-            cache: self.machine.cache().clone(),
-            wanted: Wanted { keys, group, is_light },
-        })
-    }
-}
-
-/// The news of the mirrors, beside the statements that have entered the store.
-struct MirrorNews {
-    /// The chain with their later versions, if there are any.
-    longer: Option<Chain>,
-    /// The ends of the feeds that were skipped.
-    tails: Vec<Tail>,
-}
-
-/// Returns the chain with all later versions that the mirrors have, if there are any.
-pub(super) fn advance(mirrors: &Mirrors, mut chain: Chain) -> Result<Option<Chain>> {
-    let known = chain.versions().len();
-    while mirrors.advance(&mut chain)? {}
-    Ok((chain.versions().len() > known).then_some(chain))
 }

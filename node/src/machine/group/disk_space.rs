@@ -25,8 +25,8 @@ impl Space {
         }
     }
 
-    /// Removes the results of this run's steps if they have taken a third of the space, or if the disk
-    /// `was_full`. Their votes need no archives. Returns `true` if anything was removed.
+    /// Removes the results of this run's steps if they have taken a third of the space, or if the
+    /// disk `was_full`. Their votes need no archives. Returns `true` if anything was removed.
     pub(super) fn reclaim(
         &mut self,
         machine: &Machine,
@@ -36,25 +36,32 @@ impl Space {
         if !was_full && free_space(store.home()).is_none_or(|free| free >= self.free / 3 * 2) {
             return Ok(false);
         }
+
+        // A dry run lists the candidates. Only those from this run may go, unless the push needs
+        // them.
         let mut options = GcOptions { dry_run: true, keep: [].into(), older_than: None };
         let (new, old): (Vec<_>, Vec<_>) = store
             .gc(&options)?
             .nars
             .into_iter()
             .partition(|archive| archive.added_at >= self.begun);
+
         options.dry_run = false;
-        options.keep.extend(machine.offered().chain(old.iter().map(|archive| archive.hash)));
+        options.keep.extend(machine.offered()?);
+        options.keep.extend(old.iter().map(|archive| archive.hash));
         let finished: u64 = new
             .iter()
             .filter(|archive| options.keep.contains(&archive.hash))
             .map(|archive| archive.size)
             .sum();
+
         let removed = match store.gc(&options) {
             Err(LookupError::InUse) => 0,
             report => report?.nars.len(),
         };
+
         self.free = free_space(store.home()).unwrap_or(0);
-        // A checkout has each archive twice.
+        // A push into a Git checkout stores each archive twice: as a file, and as an object.
         self.is_used_up = self.free < 2 * finished;
         Ok(removed > 0)
     }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use eval::Mode;
+use eval::{Evaluation, Mode};
 use local::tree::{Packed, Tree};
 use store::Assembly;
+use tracing::debug;
 use trust::group::{Document, GroupError, PackageSet, Terms};
 
 use crate::{
@@ -19,7 +20,8 @@ use crate::{
 const HIDDEN_PACKAGES: &str = "hiddenPackages";
 
 impl Call {
-    /// Replaces the sets in `terms`. Users keep the current set until the delay of a new one is over.
+    /// Replaces the sets in `terms`. Users keep the current set until the delay of a new one is
+    /// over.
     pub(super) fn change_packages(
         &self,
         terms: &mut Terms,
@@ -42,7 +44,8 @@ impl Call {
         Ok(())
     }
 
-    /// A new set gets a list of its attributes, whatever the format.
+    /// Chooses the sets. A new one lists its attributes, which the caller turns into a catalogue if
+    /// the format has those.
     fn replace_sets(
         &self,
         terms: &mut Terms,
@@ -52,6 +55,7 @@ impl Call {
         let now = attest::now();
         let used = current.map(|current| current.packages(now).clone());
         terms.packages.retain(|set| Some(set) == used.as_ref() || set.from > now);
+
         let tree = match (&changes.packages, terms.packages.last()) {
             (None, Some(_)) if changes.only.is_empty() => return Ok(()),
             (None, Some(newest)) => self.tree_from_peers(newest.archive())?,
@@ -60,17 +64,23 @@ impl Call {
                 self.pin_packages(project.as_ref().unwrap_or(&Project::builtin()), changes.allowed)?
             }
         };
+
         let known = terms.packages.iter().find(|set| set.archive() == tree.archive);
         let first_use =
             if used.is_some() { now.saturating_add(changes.delay.as_secs()) } else { now };
         let from = known.map_or(first_use, |set| set.from);
+
         let attributes = match (&changes.only[..], terms.packages.last()) {
             ([], Some(last)) => self.kept_attributes(last, &tree)?,
             ([all], _) if all == "." => self.attributes(&tree, &[])?,
             (only, _) => self.attributes(&tree, only)?,
         };
+
         let new = PackageSet { nar: tree.archive.nar, size: tree.archive.size, from, attributes };
-        terms.packages = used.filter(|_| from > now).into_iter().chain([new]).collect();
+        terms.packages = match used {
+            Some(used) if from > now => vec![used, new],
+            _ => vec![new],
+        };
         Ok(())
     }
 
@@ -78,12 +88,14 @@ impl Call {
     fn kept_attributes(&self, last: &PackageSet, new: &Tree) -> Result<Vec<String>> {
         let last = match self.with_list(last) {
             Ok(listed) => listed,
-            // Of a lost catalogue, the document still tells how many packages the members have built.
+            // If the catalogue is lost, the document still has the number of its packages. The same
+            // number in the new set suggests that the members have built all.
             Err(error) => {
                 let all = self.attributes(new, &[])?;
                 return if all.len() == last.count() { Ok(all) } else { Err(error) };
             }
         };
+
         let before = BTreeSet::from_iter(&last.attributes);
         // A set that is lost or broken must still be replaceable.
         let all = self.tree_from_peers(last.archive()).and_then(|tree| self.attributes(&tree, &[]));
@@ -91,8 +103,16 @@ impl Call {
             return self.attributes(new, &[]);
         }
 
-        // One evaluation finds nearly all of them.
-        let visible = BTreeSet::from_iter(self.attributes(new, &[]).unwrap_or_default());
+        // One evaluation finds nearly all attributes. If it fails, the loop evaluates each by
+        // itself, and returns the errors that matter.
+        let visible = match self.attributes(new, &[]) {
+            Ok(attributes) => BTreeSet::from_iter(attributes),
+            Err(error) => {
+                debug!(%error, "cannot list the packages of the new set");
+                BTreeSet::new()
+            }
+        };
+
         let mut kept = Vec::new();
         for attribute in &last.attributes {
             if visible.contains(attribute) {
@@ -111,6 +131,7 @@ impl Call {
     fn pin_packages(&self, project: &Project, allowed: Allowed) -> Result<Tree> {
         let store = self.machine.store()?;
         let cache = self.machine.cache();
+
         let mut parts: Vec<(String, _)> = Vec::new();
         if project.builtin {
             parts.push((PROJECT.into(), self.machine.builtin_set()?.path));
@@ -121,6 +142,7 @@ impl Call {
             allowed.check(&store, &request.root, &copy.archive.nar)?;
             parts.extend(request.sets.into_iter().chain([(PROJECT.into(), copy.path)]));
         }
+
         let packed = parts.iter().map(|(_, from)| Packed::from_path(cache, from, &[]));
         let packed = packed.collect::<std::io::Result<Vec<_>>>()?;
         let mut all = Assembly::default();
@@ -128,31 +150,36 @@ impl Call {
             all.add(name, Assembly::from(&part.archive))?;
         }
         eval::pin_library(&mut all)?;
+
         let tree = Tree::assemble(cache, &all)?;
-        add_tree(&store, &tree).map(|()| tree)
+        add_tree(&store, &tree)?;
+        Ok(tree)
     }
 
     /// Returns `only` if the set has these attributes, or all packages if `only` is empty.
     fn attributes(&self, tree: &Tree, only: &[String]) -> Result<Vec<String>> {
-        let evaluate = |attribute: &str, mode| {
-            self.evaluate_request(&release::request(tree, attribute, mode)?)
-        };
         if !only.is_empty() {
-            return only
-                .iter()
-                .map(|attribute| evaluate(attribute, Mode::List).map(|_| attribute.clone()))
-                .collect();
+            for attribute in only {
+                self.evaluate_in_tree(tree, attribute, Mode::List)?;
+            }
+            return Ok(only.to_vec());
         }
-        let hidden: Vec<String> = match evaluate(HIDDEN_PACKAGES, Mode::Json) {
+
+        let hidden: Vec<String> = match self.evaluate_in_tree(tree, HIDDEN_PACKAGES, Mode::Json) {
             Err(error) if error.is_missing() => Vec::new(),
             listed => serde_json::from_str(&listed?.json.unwrap_or_default()).map_err(|_| {
                 GroupError::Field { field: HIDDEN_PACKAGES, rule: "be a list of attributes" }
             })?,
         };
-        let mut visible = evaluate("", Mode::List)?.attributes;
+
+        let mut visible = self.evaluate_in_tree(tree, "", Mode::List)?.attributes;
         visible.retain(|listed| {
             matches!(listed.kind.as_str(), "derivation" | "output" | "object" | "error")
         });
         Ok(visible.into_iter().map(|listed| listed.path).chain(hidden).collect())
+    }
+
+    fn evaluate_in_tree(&self, tree: &Tree, attribute: &str, mode: Mode) -> Result<Evaluation> {
+        self.evaluate_request(&release::request(tree, attribute, mode)?)
     }
 }

@@ -1,5 +1,8 @@
 //! Drafts and signs the versions of a group. `drafted_sets.rs` chooses their package sets.
 
+mod mirror_access;
+mod policy;
+
 use std::time::Duration;
 
 use attest::{audience::Audience, key::KeyFileError};
@@ -12,6 +15,10 @@ use trust::{
     roster::{Attester, Roster},
 };
 
+use self::{
+    mirror_access::{MirrorFacts, Ruling},
+    policy::MemberChange,
+};
 use crate::machine::{
     Allowed, Call, Error, Machine, MemberError, Project, Result,
     error::extra::ExtraError,
@@ -65,31 +72,35 @@ pub struct Additions {
     pub is_delay_new: bool,
     /// `true` for format 3, in which the members sign their results. The default keeps the format.
     pub has_results: Option<bool>,
-    /// Further mirrors that are the web servers of nodes. Those of a private group demand its secret.
+    /// Further mirrors that are the web servers of nodes. Those of a private group demand its
+    /// secret.
     pub served: Vec<Address>,
 }
 
 #[doc(hidden)]
 impl Machine {
-    /// Lets pushes write the new set of a draft, so that further admins can review it before they sign.
-    /// Returns `false` if nobody needs that, or if a mirror could publish the set of a private group.
+    /// Lets pushes write the new set of a draft, so that further admins can review it before they
+    /// sign. Returns `false` if nobody needs that, or if a mirror could publish the set of a
+    /// private group.
     pub fn offer_drafted_set(&self, draft: &Document) -> Result<bool> {
         let Some(current) = self.group()? else { return Ok(false) };
         let nar = draft.packages(u64::MAX).nar;
         let is_offered = [&current, draft].iter().any(|version| version.terms().admins.len() > 1)
             && current.terms().packages.iter().all(|set| set.nar != nar)
             && current.secret() == draft.secret();
-        if is_offered {
-            let store = self.store()?;
-            let mut pages = Vec::new();
-            if let Some(catalogue) = draft.packages(u64::MAX).catalogue() {
-                pages = Shelf::new(&Call::new(self.clone()).offline(), &store)
-                    .catalogue(catalogue.page())?
-                    .pages;
-            }
-            self.offer_archives(&store, pages.iter().map(|page| page.nar).chain([nar]))?;
+        if !is_offered {
+            return Ok(false);
         }
-        Ok(is_offered)
+
+        let store = self.store()?;
+        let mut pages = Vec::new();
+        if let Some(catalogue) = draft.packages(u64::MAX).catalogue() {
+            pages = Shelf::new(&Call::new(self.clone()).offline(), &store)
+                .catalogue(catalogue.page())?
+                .pages;
+        }
+        self.offer_archives(&store, pages.iter().map(|page| page.nar).chain([nar]))?;
+        Ok(true)
     }
 }
 
@@ -107,62 +118,46 @@ impl Call {
             Some(current) => (current.next_terms(), current.members().clone()),
             None => (self.machine.first_terms(changes)?, Roster::default()),
         };
-        let names = |members: &Roster| json!(Vec::from_iter(members.iter().map(|(name, _)| name)));
-        let names_everybody = terms.policy["rule"]["of"] == names(&members);
-        let admins = terms.admins.len();
+
+        let names_before = member_names(&members);
+        let admins_before = terms.admins.len();
         for name in &changes.remove {
             remove(&mut terms, &mut members, name)?;
         }
+
         self.machine.add_members(&mut members, changes, current.is_none())?;
         for new in changes.members.iter().flat_map(|member| &member.node).chain(&additions.nodes) {
+            // A ticket that does not parse leads to no node, so it is dropped too.
             terms.peers.retain(|old| old.parse().is_ok_and(|old: Ticket| old.node != new.node));
             terms.peers.push(new.to_string());
         }
         if members.is_empty() {
             return Err(MemberError::NoMembers.into());
         }
+
         add_missing(&mut terms.admins, changes.admins.iter().copied());
         add_missing(
             &mut terms.mirrors,
             changes.mirrors.iter().chain(&additions.served).map(ToString::to_string),
         );
-        if terms.admins.len() != admins {
+        if terms.admins.len() != admins_before {
             terms.threshold = terms.admins.len() / 2 + 1;
         }
-        // An earlier release stored a number. Its founder must not end up with a rule of one vote.
-        let was_alone = current.as_ref().is_some_and(|current| current.members().len() == 1);
-        if names_everybody && was_alone && terms.policy["rule"]["atLeast"].is_number() {
-            terms.policy["rule"]["atLeast"] = json!(members.len() / 2 + 1);
-        }
-        if names_everybody {
-            terms.policy["rule"]["of"] = names(&members);
-        }
-        match &changes.policy {
-            Some(Value::Object(fields)) => {
-                for (key, value) in fields {
-                    terms.policy[key] = value.clone();
-                }
-            }
-            Some(other) => terms.policy = other.clone(),
-            None => {}
-        }
-        // In a document, `everyone` would include each user's own builders.
-        if terms.policy["rule"]["of"] == trust::roster::EVERYONE {
-            terms.policy["rule"]["of"] = names(&members);
-        }
+
+        let change = MemberChange { before: names_before, after: member_names(&members) };
+        policy::update(&mut terms.policy, &change, changes.policy.as_ref());
+
         terms.roster = serde_json::from_str(&members.to_json()).map_err(GroupError::Json)?;
         terms.name = changes.name.clone().unwrap_or(terms.name);
         terms.expires = attest::now() + LIFE.as_secs();
+
         let has_results =
             additions.has_results.unwrap_or(current.as_ref().is_some_and(Document::has_results));
         self.change_packages(&mut terms, current.as_ref(), changes, has_results)?;
-        match &mut terms.packages[..] {
-            _ if !additions.is_delay_new => {}
-            [_, waiting] => waiting.from = attest::now().saturating_add(changes.delay.as_secs()),
-            // A new date tells users that the earlier versions of its packages need their consent.
-            [due] if changes.delay.is_zero() => due.from = attest::now(),
-            _ => self.machine.tell(Notice::UselessDelay),
+        if additions.is_delay_new {
+            self.machine.change_delay(&mut terms, changes.delay);
         }
+
         let document = self.machine.seal(&terms, current.as_ref(), additions)?;
         if changes.packages.is_some() || current.is_none() {
             let store = self.machine.store()?;
@@ -173,30 +168,31 @@ impl Call {
         Ok(document)
     }
 
-    /// Returns the version that a draft would replace, if the store has it. Fails unless this machine
-    /// is an admin of either one, or if another draft has already replaced that version.
+    /// Returns the version that a draft would replace, if the store has it. Fails unless this
+    /// machine is an admin of either one, or if another draft has already replaced that version.
     pub fn predecessor(&self, draft: &Document) -> Result<Option<Document>> {
         let own = self.group_to_change()?;
+
         // The admins of both branches sign the version that ends a split.
         let mut tips = rival_versions::find(&self.machine)?.into_iter().flatten();
         let current = tips
             .find(|tip| draft.follows(tip))
             .or(own)
             .filter(|latest| latest.first() == draft.first() && latest.id() != draft.id());
+
         if let Some(current) = current.as_ref().filter(|current| !draft.follows(current)) {
             return Err(GroupError::NotNext(current.terms().number).into());
         }
-        if self
-            .machine
-            .keys_among_admins(&Vec::from_iter(current.iter().chain([draft])))?
-            .is_empty()
-        {
+
+        let versions = Vec::from_iter(current.iter().chain([draft]));
+        if self.machine.keys_among_admins(&versions)?.is_empty() {
             return Err(MemberError::NotAdmin(self.machine.key()?.attester()).into());
         }
         Ok(current)
     }
 
-    /// A catalogue or a set that cannot be read is not checked. The review warns of that.
+    /// Fails if a new catalogue contradicts its set. Other errors, such as a set that cannot be
+    /// downloaded, do not prevent signing, because the review has warned of them.
     fn check_new_catalogues(&self, previous: Option<&Document>, draft: &Document) -> Result<()> {
         let known = Vec::from_iter(previous.iter().flat_map(|version| &version.terms().packages));
         for set in &draft.terms().packages {
@@ -213,8 +209,11 @@ impl Call {
     pub fn sign_group(&self, draft: &mut Document) -> Result<()> {
         draft.check_expiry(attest::now())?;
         let previous = self.predecessor(draft)?;
-        previous.iter().try_for_each(|previous| self.check_caught_up(previous))?;
+        if let Some(previous) = &previous {
+            self.check_caught_up(previous)?;
+        }
         self.check_new_catalogues(previous.as_ref(), draft)?;
+
         let versions = Vec::from_iter(previous.iter().chain([&*draft]));
         let keys = self.machine.keys_among_admins(&versions)?.into_iter();
         let keys = keys.map(|key| self.machine.unlock_admin(key)).collect::<Result<Vec<_>>>()?;
@@ -228,6 +227,17 @@ impl Call {
 }
 
 impl Machine {
+    /// Makes the newest set of a draft come into use after `delay`.
+    fn change_delay(&self, terms: &mut Terms, delay: Duration) {
+        match &mut terms.packages[..] {
+            [_, waiting] => waiting.from = attest::now().saturating_add(delay.as_secs()),
+            // A new date marks the current set as urgent. Users must then consent before they get a
+            // package from an earlier set.
+            [due] if delay.is_zero() => due.from = attest::now(),
+            _ => self.tell(Notice::UselessDelay),
+        }
+    }
+
     /// Returns the document of a draft. A private group stays private.
     fn seal(
         &self,
@@ -243,54 +253,60 @@ impl Machine {
                 return Err(ExtraError::MirrorCharacter(mirror.clone(), character).into());
             }
         }
+
         let mut secret = current.and_then(Document::secret);
         let is_private = Audience::read(self.home()) != Audience::Everyone;
+        // A group that only the logins of its mirrors protect needs a secret once the last mirror
+        // is removed.
         let loses_login = is_private && secret.is_none() && terms.mirrors.is_empty();
         if additions.is_secret_new || loses_login {
-            getrandom::fill(&mut secret.insert(Secret([0; 32])).0).map_err(KeyFileError::Random)?;
+            let mut bytes = [0; 32];
+            getrandom::fill(&mut bytes).map_err(KeyFileError::Random)?;
+            secret = Some(Secret(bytes));
         }
-        for mirror in terms.mirrors.iter().filter(|_| is_private || secret.is_some()) {
-            match secret {
-                _ if logins::covers(self, mirror)? => {}
-                Some(_) if additions.served.iter().any(|served| served.to_string() == *mirror) => {}
-                // An earlier version has already entrusted the secret to this mirror.
-                Some(_)
-                    if current.is_some_and(|current| {
+
+        if is_private || secret.is_some() {
+            for mirror in &terms.mirrors {
+                let facts = MirrorFacts {
+                    group_has_secret: secret.is_some(),
+                    has_login: logins::covers(self, mirror)?,
+                    is_node: additions.served.iter().any(|served| served.to_string() == *mirror),
+                    was_entrusted: current.is_some_and(|current| {
                         current.secret().is_some() && current.terms().mirrors.contains(mirror)
-                    }) => {}
-                Some(_) => return Err(ExtraError::OpenMirror(mirror.clone()).into()),
-                // This is how a group that only its logins protect becomes public.
-                None => self.tell(Notice::OpenMirror(mirror)),
+                    }),
+                };
+                match mirror_access::decide(facts) {
+                    Ruling::Allow => {}
+                    Ruling::Warn => self.tell(Notice::OpenMirror(mirror)),
+                    Ruling::Refuse => return Err(ExtraError::OpenMirror(mirror.clone()).into()),
+                }
             }
         }
+
         Ok(Document::draft(terms, secret)?)
     }
 
     fn add_members(&self, members: &mut Roster, changes: &Changes, is_new: bool) -> Result<()> {
         let user = self.roster().read()?;
-        // The user's notes are private.
-        let mut add = |name: &Name, attester| {
-            members
-                .add(name.clone(), Attester { note: None, ..attester })
-                .map_err(GroupError::Roster)
-        };
+
+        // A new group begins with the builders that its founder trusts.
         for (name, attester) in user.iter() {
             if is_new && changes.members.iter().all(|member| member.name != *name) {
-                add(name, attester.clone())?;
+                add_member(members, name, attester.clone())?;
             }
         }
+
         if let Some(name) = &changes.own_name {
-            add(name, Attester::new(self.key()?.attester()))?;
+            add_member(members, name, Attester::new(self.key()?.attester()))?;
         }
+
         for Member { name, key, .. } in &changes.members {
             let member = key
                 .map(Attester::new)
                 .or(user.get(name).cloned())
                 .ok_or_else(|| Error::UnknownAttester(name.to_string()))?;
-            add(
-                name,
-                Attester { operator: changes.operator.clone().or(member.operator), ..member },
-            )?;
+            let operator = changes.operator.clone().or(member.operator);
+            add_member(members, name, Attester { operator, ..member })?;
         }
         Ok(())
     }
@@ -306,7 +322,11 @@ impl Machine {
             admins: vec![self.founder()?],
             threshold: 1,
             roster: Value::Null,
-            policy: json!({ "rule": { "atLeast": "majority", "of": [] }, "dissent": "hold", "fresh": "3 days" }),
+            policy: json!({
+                "rule": { "atLeast": "majority", "of": [] },
+                "dissent": "hold",
+                "fresh": "3 days",
+            }),
             mirrors: Vec::new(),
             peers: Vec::new(),
             packages: Vec::new(),
@@ -319,6 +339,16 @@ pub(super) fn own_version() -> Name {
     Name::new(env!("CARGO_PKG_VERSION")).expect("a version is a valid name")
 }
 
+fn member_names(members: &Roster) -> Vec<String> {
+    members.iter().map(|(name, _)| name.to_string()).collect()
+}
+
+/// Adds a member without the user's note about them, which is private.
+fn add_member(members: &mut Roster, name: &Name, attester: Attester) -> Result<()> {
+    members.add(name.clone(), Attester { note: None, ..attester }).map_err(GroupError::Roster)?;
+    Ok(())
+}
+
 fn add_missing<T: PartialEq>(list: &mut Vec<T>, items: impl Iterator<Item = T>) {
     for item in items {
         if !list.contains(&item) {
@@ -329,26 +359,34 @@ fn add_missing<T: PartialEq>(list: &mut Vec<T>, items: impl Iterator<Item = T>) 
 
 /// Removes the member, the admin, the mirror or the node that `name` stands for.
 fn remove(terms: &mut Terms, members: &mut Roster, name: &str) -> Result<()> {
+    // The name is tried as each kind in turn, so a failed parse only rules out one kind.
     let pasted = protocol::text::pasted(name);
-    let address = name.parse().map(|address: Address| address.to_string()).unwrap_or_default();
-    let node = |ticket: &str| net::peers::id_of(&ticket.parse::<Ticket>().ok()?.node);
-    let named = node(&pasted).or(pasted.parse().ok());
-    let removed =
-        terms.peers.extract_if(.., |ticket| named.is_some() && node(ticket) == named).count()
-            + terms.admins.extract_if(.., |admin| admin.to_string() == pasted).count()
-            + terms.mirrors.extract_if(.., |mirror| *mirror == address).count();
-    match name.parse().ok().and_then(|name| members.remove(&name).ok()) {
-        Some(member) => terms.peers.retain(|text| {
+    let mut removed = terms.admins.extract_if(.., |admin| admin.to_string() == pasted).count();
+    if let Some(node) = node_in_ticket(&pasted).or(pasted.parse().ok()) {
+        removed +=
+            terms.peers.extract_if(.., |ticket| node_in_ticket(ticket) == Some(node)).count();
+    }
+    if let Ok(address) = name.parse::<Address>() {
+        let address = address.to_string();
+        removed += terms.mirrors.extract_if(.., |mirror| *mirror == address).count();
+    }
+    if let Ok(name) = name.parse()
+        && let Ok(member) = members.remove(&name)
+    {
+        terms.peers.retain(|text| {
             text.parse().is_ok_and(|ticket: Ticket| ticket.attester != Some(member.key))
-        }),
-        None if removed > 0 => {}
-        None => {
-            return Err(MemberError::Unknown {
-                kind: "member, admin, mirror or node",
-                name: name.into(),
-            }
-            .into());
-        }
+        });
+        removed += 1;
+    }
+
+    if removed == 0 {
+        let kind = "member, admin, mirror or node";
+        return Err(MemberError::Unknown { kind, name: name.into() }.into());
     }
     Ok(())
+}
+
+/// Returns `None` if `text` is not a ticket.
+fn node_in_ticket(text: &str) -> Option<net::PeerId> {
+    net::peers::id_of(&text.parse::<Ticket>().ok()?.node)
 }

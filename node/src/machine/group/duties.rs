@@ -38,7 +38,8 @@ use crate::machine::{
 /// Interval at which the mirrors are asked. Nodes announce their new versions.
 const MIRROR_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Time for which announcements are ignored after one that has brought nothing. Any peer can make one.
+/// Time for which announcements are ignored after one that has brought nothing. Any peer can make
+/// one.
 const FALSE_ALARM_PAUSE: Duration = Duration::from_secs(20);
 
 /// The disk space that work for others leaves free, in bytes.
@@ -63,7 +64,8 @@ pub struct Duties {
 }
 
 impl Duties {
-    /// Returns `true` if the store keeps the sources of all sets. Only a stated size of 0 ends that.
+    /// Returns `true` if the store keeps the sources of all sets. A former seed node does so until
+    /// its owner sets the size to 0.
     fn keeps_history(&self, store: &Store) -> Result<bool> {
         Ok(self.seeds || !self.is_size_stated && survey::has_seeded(store)?)
     }
@@ -76,15 +78,12 @@ impl Duties {
         let config = whole.config();
         let member = machine.member_name()?;
         let stated = whole.node().seed_bytes;
-        let is_reachable = || {
-            let status = machine.client().and_then(|node| call.block_on(node.status()).ok()?.ok());
-            status.is_some_and(|status| matches!(status.reachable, Reachable::Yes { .. }))
-        };
+
         Ok(Some(Self {
             builds: member.is_some() && config.attests() && config.watch.seconds_per_day != Some(0),
             seeds: match stated {
                 Some(bytes) => bytes > 0,
-                None => machine.is_listed()? || is_reachable(),
+                None => machine.is_listed()? || is_reachable(call),
             },
             seed_bytes: stated.unwrap_or(SEED_BYTES_DEFAULT),
             is_size_stated: stated.is_some(),
@@ -95,11 +94,26 @@ impl Duties {
     }
 }
 
+/// Returns `true` if the store's node is running, and knows that others can connect to it.
+fn is_reachable(call: &Call) -> bool {
+    let Some(node) = call.machine.client() else { return false };
+
+    match call.block_on(node.status()).and_then(|status| Ok(status?)) {
+        Ok(status) => matches!(status.reachable, Reachable::Yes { .. }),
+        // The node may be stopping, which must not make a command such as `gc` fail.
+        Err(error) => {
+            debug!(%error, "cannot get the status of the node");
+            false
+        }
+    }
+}
+
 /// Gets the group's new versions and votes.
 #[derive(Default)]
 pub struct Follower {
     asked_at: Option<Instant>,
     announcements: u64,
+    /// `true` if the last round followed an announcement, but brought no new version.
     was_false_alarm: bool,
     /// The next attempt to get the versions from before the store has joined.
     history: Option<Retry>,
@@ -110,20 +124,28 @@ impl Follower {
         let Some(before) = call.machine.group()? else { return Ok(()) };
         let announcements = call.block_on(call.machine.handle().company())?.announcements;
         let is_announced = announcements != self.announcements;
-        let pause = match is_announced {
-            true if self.was_false_alarm => FALSE_ALARM_PAUSE,
-            true => Duration::ZERO,
-            false => MIRROR_INTERVAL,
+        let pause = if !is_announced {
+            MIRROR_INTERVAL
+        } else if self.was_false_alarm {
+            FALSE_ALARM_PAUSE
+        } else {
+            Duration::ZERO
         };
         if self.asked_at.is_some_and(|time| time.elapsed() < pause) {
             return Ok(());
         }
+
         self.asked_at = Some(Instant::now());
         self.announcements = announcements;
         self.was_false_alarm = is_announced;
+
         debug!(is_announced, "asking for a new version of the group");
-        // The caller pauses after an error. Skipping the next round would look like a recovery.
-        call.contact_sources(store, Timeouts::Short).inspect_err(|_| self.asked_at = None)?;
+        if let Err(error) = call.contact_sources(store, Timeouts::Short) {
+            // The caller pauses after an error. If the next step then skipped its round, its
+            // success would look like a recovery.
+            self.asked_at = None;
+            return Err(error);
+        }
         self.was_false_alarm &= call.machine.group()? == Some(before);
 
         if self.history.is_none_or(|retry| retry.is_due()) && !call.complete_history()? {

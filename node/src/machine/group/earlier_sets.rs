@@ -12,7 +12,8 @@ use crate::{
     machine::{Call, LocalNode, Reach, Result},
 };
 
-/// The part of a version that concerns its sets. The cache gets no secret of a private group.
+/// The part of a version that concerns its sets. Only this part is cached, because the whole
+/// document contains the secret of a private group.
 #[derive(Serialize, Deserialize)]
 struct Summary {
     number: u64,
@@ -87,13 +88,15 @@ impl<'c> DeliveredSets<'c> {
         }
     }
 
-    /// Returns `true` if the admins have hurried a set that was returned, or if that stays unknown.
+    /// Returns `true` if the admins have skipped or shortened the delay of a set from
+    /// [`Self::next_set`], or if the versions that would tell are unavailable.
     pub(super) fn was_hurried(&mut self, nar: NarHash) -> Result<bool> {
         while self.history.last().is_some_and(|sets| sets.iter().any(|set| set.nar == nar)) {
             if !self.read_version()? {
                 return Ok(true);
             }
         }
+
         Ok(self.history.windows(2).any(|pair| lag::is_hurried(nar, &pair[1], &pair[0])))
     }
 
@@ -104,12 +107,14 @@ impl<'c> DeliveredSets<'c> {
             (adopted, _) => adopted,
         };
         let Some(Summary { number, previous, mut packages }) = version else { return Ok(false) };
+
         self.previous = previous.map(|id| Acknowledgement { number: number - 1, id });
         self.history.push(packages.clone());
 
-        // A second set that came too late was never in use.
-        packages
-            .truncate(1 + usize::from(packages.last().is_some_and(|set| set.from <= self.until)));
+        // If the version was replaced while its second set was still waiting, users never got that
+        // set.
+        let was_last_used = packages.last().is_some_and(|set| set.from <= self.until);
+        packages.truncate(if was_last_used { 2 } else { 1 });
         self.until = packages.first().map_or(0, |first| first.from).min(attest::now());
         self.pending.splice(..0, packages);
         Ok(true)
@@ -123,10 +128,12 @@ impl<'c> DeliveredSets<'c> {
     fn earlier_version(&mut self, version: Acknowledgement) -> Result<Option<Summary>> {
         let cache = self.call.machine.cache();
         let key = format!("sets of {}", version.id);
+        // A damaged cache entry is a miss.
         let cached = cache.get(key.as_bytes()).and_then(|json| serde_json::from_slice(&json).ok());
         if cached.is_some() || self.downloads_left == 0 {
             return Ok(cached);
         }
+
         self.downloads_left -= 1;
         let sources = match &mut self.sources {
             Some(sources) => sources,
@@ -136,6 +143,7 @@ impl<'c> DeliveredSets<'c> {
                 none.insert(Sources::new(self.call)?)
             }
         };
+
         let document = sources.get(version)?;
         let summary = document.as_ref().map(Summary::from);
         if let Some(summary) = &summary {

@@ -13,6 +13,7 @@ use protocol::{
 };
 use serde_json::json;
 use store::Store;
+use tracing::debug;
 use trust::{
     group::Document,
     results::{Encoded, table},
@@ -46,12 +47,15 @@ impl EnvelopePush<'_> {
         if votes.is_empty() {
             return Ok(());
         }
+
         let reader = self.call.unattended().within_store().as_member(self.member, None, None);
         let trust = reader.judgement(self.store, None)?;
         let sets = self.group.terms().packages.iter().rev().map(|set| self.call.with_list(set));
         let mut listed =
             Vec::from_iter(sets.collect::<Result<Vec<_>>>()?.iter().flat_map(listings::in_set));
-        // The member's entries tell which packages have the new votes, so that no other is evaluated.
+
+        // The member's entries tell which packages have the new votes, so that no other is
+        // evaluated.
         let named = self.names_of(&votes)?;
         listed.sort_by_key(|listing| !named.iter().any(|name| is_within(name, &listing.name)));
 
@@ -59,11 +63,18 @@ impl EnvelopePush<'_> {
             let package = match listings::judge(&reader, &trust, &listing) {
                 Ok(Some(package)) => package,
                 Err(Error::Interrupted) => return Err(Error::Interrupted),
+                Ok(None) => continue,
                 // The member has no vote for a package that cannot be evaluated.
-                Ok(None) | Err(_) => continue,
+                Err(error) => {
+                    debug!(package = %listing.name, %error, "cannot write the provenance");
+                    continue;
+                }
             };
+            if package.evaluation.is_incomplete {
+                continue;
+            }
+
             let roots = package.evaluation.roots.iter();
-            let roots = roots.filter(|_| !package.evaluation.is_incomplete);
             for last in roots.filter_map(|root| package.step(&root.derivation)) {
                 let Some(vote) = votes.remove(&last.action) else { continue };
                 let files = output_files(self.store, &built[&last.action])?;
@@ -75,19 +86,21 @@ impl EnvelopePush<'_> {
                 break;
             }
         }
-        // The outputs that evaluations read are offered too. Each push would search for them again.
+
+        // The remaining votes are for no package's last step, but for example for an output that an
+        // evaluation reads. Remembering them spares the next push the same search.
+        let cache = self.call.machine.cache();
         for action in votes.keys() {
-            self.call
-                .machine
-                .cache()
-                .put(self.search_key(action).as_bytes(), &attest::now().to_le_bytes());
+            cache.put(self.search_key(action).as_bytes(), &attest::now().to_le_bytes());
         }
         Ok(())
     }
 
+    /// Returns the names of the member's entries that contain one of `votes`.
     fn names_of(&self, votes: &BTreeMap<ActionId, Signed>) -> Result<Vec<String>> {
         let reports = Reports::new(&self.call.within_store().onlooker(self.group), self.store)?;
         let wanted = Vec::from_iter(votes.values().map(|vote| json!(Encoded::from(vote))));
+
         let mut names = Vec::new();
         for set in &self.group.terms().packages {
             for own in reports.tables(&set.nar).filter(|table| table.key == self.key.attester()) {
@@ -103,6 +116,8 @@ impl EnvelopePush<'_> {
         Ok(names)
     }
 
+    /// Returns `true` if a recent search has found no package for an action. A damaged cache entry
+    /// is a miss.
     fn was_searched(&self, action: &ActionId) -> bool {
         let time = self.call.machine.cache().get(self.search_key(action).as_bytes());
         time.and_then(|bytes| bytes.try_into().ok())
@@ -119,7 +134,7 @@ impl EnvelopePush<'_> {
     fn offered_builds(&self) -> Result<BTreeMap<ActionId, Outputs>> {
         let Self { call, store, .. } = self;
         let mut built = BTreeMap::new();
-        for nar in call.machine.offered() {
+        for nar in call.machine.offered()? {
             for action in store.producers(&nar)? {
                 if store.is_shared_action(&action)
                     && !self.was_searched(&action)
@@ -133,6 +148,8 @@ impl EnvelopePush<'_> {
         Ok(built)
     }
 
+    /// Returns the member's votes for the outputs in `built` that have no envelope on the mirror
+    /// yet.
     fn unwritten_votes(
         &self,
         built: &BTreeMap<ActionId, Outputs>,
@@ -140,17 +157,23 @@ impl EnvelopePush<'_> {
         if built.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let (to, store, key) = (self.to.clone(), self.store.clone(), self.key.attester());
+
+        let to = self.to.clone();
+        let store = self.store.clone();
+        let key = self.key.attester();
         let actions = built.keys().copied().collect();
         let votes = self
             .call
             .block_on_thread(move || envelopes::unwritten(&to, &store, key, &actions))??;
-        let with_action = |vote: Signed| match &vote.statement().body {
-            Body::Built(voted) if voted.outputs == built[&voted.action] => {
-                Some((voted.action, vote))
+
+        let mut by_action = BTreeMap::new();
+        for vote in votes {
+            if let Body::Built(voted) = &vote.statement().body
+                && voted.outputs == built[&voted.action]
+            {
+                by_action.insert(voted.action, vote);
             }
-            _ => None,
-        };
-        Ok(votes.into_iter().filter_map(with_action).collect())
+        }
+        Ok(by_action)
     }
 }

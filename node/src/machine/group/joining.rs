@@ -1,11 +1,5 @@
 //! Joins a group in two steps. Between them, the user reviews who could deceive them.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::PoisonError,
-    time::Duration,
-};
-
 use attest::{
     agreement::Agreement,
     audience::{AdmissionFile, Audience},
@@ -13,29 +7,27 @@ use attest::{
     judgement::TrustStateError,
     ties::Ties,
 };
-use local::tree::Tree;
 use mirror::{Address, Link, invitation::Invitation};
 use net::control::NodeClient;
-use protocol::id::NarHash;
+use protocol::id::GroupId;
 use store::{LookupError, stock::Stock};
-use tokio::time::Instant;
+use tracing::warn;
 use trust::{
-    group::{Chain, Document, GroupError, PackageSet},
+    group::{Chain, Document},
     policy::Policy,
 };
 
-use crate::{
-    machine::{
-        Call, Error, MemberError, Result,
-        error::extra::ExtraError,
-        group::{contact::advance, rival_versions},
+use crate::machine::{
+    Call, Error, MemberError, Result,
+    error::extra::ExtraError,
+    group::{
+        contact::advance,
+        membership::{link_address, parse_mirror},
+        rival_versions,
     },
-    release,
 };
 
-/// Minimum interval between two checks of one set's files in the cache.
-const SET_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-
+/// The verified outcome of joining, which the user reviews before [`Call::join`] stores it.
 pub struct JoinPlan {
     before: Option<Membership>,
     after: Membership,
@@ -56,7 +48,8 @@ impl JoinPlan {
         self.after.chain.current()
     }
 
-    /// Returns `false` if the user has already agreed to this group, and to its branch after a split.
+    /// Returns `false` if the user has already agreed to this group, and to its branch after a
+    /// split.
     pub fn is_new(&self) -> bool {
         self.before.is_none() || self.ends_split
     }
@@ -64,7 +57,8 @@ impl JoinPlan {
 
 #[doc(hidden)]
 impl JoinPlan {
-    /// Returns the version of the link or the file, which may be earlier than [`JoinPlan::document`].
+    /// Returns the version of the link or the file, which may be earlier than
+    /// [`JoinPlan::document`].
     pub fn chosen(&self) -> &Document {
         self.chosen.as_ref().unwrap_or(self.document())
     }
@@ -77,7 +71,7 @@ impl JoinPlan {
 }
 
 impl Call {
-    /// Downloads the version that a link pins.
+    /// Downloads the version that a link names by its hash.
     pub fn open_link(&self, link: Link) -> Result<Document> {
         let mirrors =
             self.mirrors_of(Some(link.address.clone()), None)?.ok_or(MemberError::Offline)?;
@@ -99,51 +93,47 @@ impl Call {
         let now = attest::now();
         let before = self.machine.group_file().read()?;
         let split = rival_versions::find(&self.machine)?;
-        // A file stands for the link that `push` would print.
-        let implied = before
-            .as_ref()
-            .map_or(chosen.terms().mirrors.first(), |membership| membership.address.as_ref());
-        let implied: Option<Address> = implied.and_then(|text| text.parse().ok());
+
+        // A document from a file comes without an address. It stands for the link that `push` would
+        // print, which names the first mirror.
+        let implied = match &before {
+            Some(membership) => link_address(membership),
+            None => chosen.terms().mirrors.first().and_then(|text| parse_mirror(text)),
+        };
         // Until the user has agreed, a file must not direct requests into a private network.
-        let address = address.or(implied.clone().filter(|_| before.is_some()));
-        let asker = if address.is_some() { self.clone() } else { self.unattended() };
-        let mut chain = before
-            .clone()
-            .map_or_else(|| Chain::new(chosen.clone(), now), |membership| Ok(membership.chain))?;
+        let address = if before.is_some() { address.or(implied.clone()) } else { address };
+
+        let mut chain = match &before {
+            Some(membership) => membership.chain.clone(),
+            None => Chain::new(chosen.clone(), now)?,
+        };
         if let Some(tips) = &split {
             chain = self
                 .despite_split(address.clone(), &chain)?
                 .chosen_branch(&chain, &chosen, tips)?;
         }
+
         let known = chain.current().terms().number;
-        while let Some(mirrors) = asker.mirrors_of(address.clone(), Some(&chain))? {
-            let known = chain.clone();
-            let (longer, split) =
-                self.block_on_thread(move || (advance(&mirrors, known), mirrors.split()))?;
-            if let Some(both) = split.filter(|_| before.is_some()) {
-                rival_versions::remember(&self.machine, both)?;
-            }
-            let Some(longer) = longer? else { break };
-            chain = longer;
-        }
+        self.advance_by_mirrors(&mut chain, address.as_ref(), before.is_some())?;
         if let Some(link) = link {
             self.advance_by_nodes(&mut chain, known, link.secret)?;
         }
         if chosen.follows(chain.current()) {
             chain.adopt(chosen.clone(), now)?;
         }
+
         let current = chain.current();
         let terms = current.terms();
         if chosen.first() != current.first() || chain.lacks(&chosen.acknowledgement()) {
-            return Err(
-                MemberError::OtherGroup { name: terms.name.clone(), number: terms.number }.into()
-            );
+            return Err(other_group(current));
         }
         current.check_expiry(now)?;
+
         let roster =
             current.extend(&self.machine.roster().read()?, &self.machine.keys().attesters()?)?;
         let own = self.machine.config()?.policy;
         let policy = Policy::compile(own.as_ref().unwrap_or(&terms.policy), &roster, now);
+
         Ok(JoinPlan {
             before,
             ends_split: split.is_some(),
@@ -161,59 +151,87 @@ impl Call {
         })
     }
 
-    /// Returns the chain that ends with `chosen`. Fails unless that version decides between the `tips`
-    /// of a split, which a link from before the split does not.
+    /// Adds the later versions that the mirrors have. Each new version may list further mirrors,
+    /// which are asked in turn.
+    fn advance_by_mirrors(
+        &self,
+        chain: &mut Chain,
+        address: Option<&Address>,
+        has_joined: bool,
+    ) -> Result<()> {
+        let asker = if address.is_some() { self.clone() } else { self.unattended() };
+
+        while let Some(mirrors) = asker.mirrors_of(address.cloned(), Some(chain))? {
+            let known = chain.clone();
+            let (longer, split) =
+                self.block_on_thread(move || (advance(&mirrors, known), mirrors.split()))?;
+            if has_joined && let Some(both) = split {
+                rival_versions::remember(&self.machine, both)?;
+            }
+
+            let Some(longer) = longer? else { break };
+            *chain = longer;
+        }
+        Ok(())
+    }
+
+    /// Returns the chain that ends with `chosen`. Fails unless that version decides between the
+    /// `tips` of a split, which a link from before the split does not.
     fn chosen_branch(&self, own: &Chain, chosen: &Document, tips: &[Document; 2]) -> Result<Chain> {
-        let has_tip =
-            |branch: &Chain| tips.iter().any(|tip| branch.find(&tip.acknowledgement()).is_some());
-        let fork = GroupError::Fork(tips[0].terms().number.min(tips[1].terms().number));
-        Ok(self.trace(own, chosen.clone())?.filter(has_tip).ok_or(fork)?)
+        if let Some(branch) = self.trace(own, chosen.clone())?
+            && tips.iter().any(|tip| branch.find(&tip.acknowledgement()).is_some())
+        {
+            return Ok(branch);
+        }
+        Err(rival_versions::fork(tips).into())
     }
 
     /// Joins the group, and downloads the votes of its members.
-    pub fn join(
-        &self,
-        JoinPlan { before, mut after, chosen, nodes, ends_split, .. }: JoinPlan,
-    ) -> Result<()> {
+    pub fn join(&self, plan: JoinPlan) -> Result<()> {
+        let JoinPlan { before, mut after, chosen, nodes, ends_split, .. } = plan;
         after.forget_removed_address();
         let store = self.machine.store()?;
         let first = after.chain.current().first();
+
+        // The store has lost the file of a private group. Its builds must not reach the new group.
         if before.is_none() && Ties::read(store.home())?.private.is_some_and(|lost| lost != first) {
             self.withhold_private()?;
         }
-        self.machine.group_file().change(|stored| match stored {
-            // The node may have added earlier versions in the meantime, and will add them again.
-            Some(other)
-                if before
-                    .iter()
-                    .chain([&after])
-                    .all(|own| own.chain.current().id() != other.chain.current().id()) =>
-            {
-                let terms = other.chain.current().terms();
-                Err(Error::from(MemberError::OtherGroup {
-                    name: terms.name.clone(),
-                    number: terms.number,
-                }))
-            }
-            stored => {
-                match stored {
-                    Some(stored) => Agreement::keep(store.home(), &stored.chain)?,
-                    None => Agreement::begin(store.home(), &after.chain)?,
+
+        self.machine.group_file().change(|stored| {
+            if let Some(stored) = stored {
+                // Another command may have changed the group since the plan was made. Only the last
+                // version is compared: the node may have added earlier ones, and will add them
+                // again.
+                let found = stored.chain.current();
+                let mut expected = before.iter().chain([&after]);
+                if !expected.any(|own| own.chain.current().id() == found.id()) {
+                    return Err(other_group(found));
                 }
-                if let Some(chosen) = chosen.as_ref().filter(|_| ends_split) {
-                    Agreement::choose(store.home(), &after.chain, chosen)?;
-                    Agreement::switch(store.home(), &after.chain, chosen)?;
-                }
-                self.machine.mark_privacy(&after, None).map(|()| after)
+                Agreement::keep(store.home(), &stored.chain)?;
+            } else {
+                Agreement::begin(store.home(), &after.chain)?;
             }
+
+            if ends_split && let Some(chosen) = &chosen {
+                Agreement::choose(store.home(), &after.chain, chosen)?;
+                Agreement::switch(store.home(), &after.chain, chosen)?;
+            }
+
+            self.machine.mark_privacy(&after, None)?;
+            Ok(after)
         })?;
+
         if ends_split {
             rival_versions::end(&self.machine, first, true)?;
         }
-        chosen.iter().try_for_each(|version| self.machine.agree(version))?;
+        if let Some(chosen) = &chosen {
+            self.machine.agree(chosen)?;
+        }
         if !nodes.is_empty() {
             Ties::change(self.machine.home(), |ties| ties.nodes.clone_from(&nodes))?;
         }
+
         store::shared::share_again(self.machine.home(), &first).map_err(LookupError::from)?;
         self.forget_mirrors();
         self.for_results().ask_mirrors(&store)
@@ -221,11 +239,15 @@ impl Call {
 
     /// Leaves the group, even if its file is damaged. Installed programs and statements stay.
     pub fn leave(&self) -> Result<()> {
+        // Settings that are already unreadable cannot be broken by leaving, and must not prevent
+        // it.
         if let (Ok(config), Ok(roster)) = (self.machine.config(), self.machine.roster().read()) {
             self.keep_policy_valid(config.policy, &roster)?;
         }
+
         self.forget_mirrors();
         self.withhold_private()?;
+
         local::cache::remove(&Ties::path(self.machine.home()))?;
         local::cache::remove(&rival_versions::proofs(&self.machine).0)?;
         local::cache::remove(&AdmissionFile::new(self.machine.home()).0.0)?;
@@ -234,6 +256,7 @@ impl Call {
         if self.machine.group_file().path().exists() {
             local::cache::remove(&net::book::file(self.machine.home()).0)?;
         }
+
         let removed = std::fs::remove_file(self.machine.group_file().path());
         // This comes last, because a group without an agreement has the rule of its last version.
         local::cache::remove(&Agreement::path(self.machine.home()))?;
@@ -245,21 +268,37 @@ impl Call {
         }
     }
 
-    /// Without its private group, a store would serve to everyone what it has shared in the group.
+    /// Stops sharing what the store has shared in a private group. Without the group, its node
+    /// would serve those builds to everyone.
     fn withhold_private(&self) -> Result<()> {
         let home = self.machine.home();
-        let joined = self
-            .machine
-            .group()
-            .ok()
-            .flatten()
-            .filter(|_| Audience::read(home) != Audience::Everyone);
-        let marked = Ties::read(home).unwrap_or_default().private;
-        let Some(group) = joined.map(|group| group.first()).or(marked) else { return Ok(()) };
+        let Some(group) = self.private_group() else { return Ok(()) };
+
         if NodeClient::connect(home).is_ok() {
             return Err(ExtraError::LeavesWhileServing.into());
         }
         Ok(store::shared::withhold(home, &group).map_err(LookupError::from)?)
+    }
+
+    /// Returns the id of the store's private group. Two files record it, and a user must be able to
+    /// leave even if they are damaged.
+    fn private_group(&self) -> Option<GroupId> {
+        let home = self.machine.home();
+
+        // The errors stay out of the log, because they may quote the group's secret.
+        match self.machine.group() {
+            Ok(Some(group)) if Audience::read(home) != Audience::Everyone => {
+                return Some(group.first());
+            }
+            Ok(_) => {}
+            Err(_) => warn!("cannot read the group's file"),
+        }
+
+        let Ok(ties) = Ties::read(home) else {
+            warn!("cannot read whether the store's group was private");
+            return None;
+        };
+        ties.private
     }
 
     /// Like [`Machine::group`], but asks the mirrors first.
@@ -269,51 +308,10 @@ impl Call {
         }
         self.machine.group()
     }
+}
 
-    /// Returns the project directory of a group's set.
-    pub(crate) fn set_directory(&self, set: &PackageSet) -> Result<PathBuf> {
-        // Finding a set checks all its files, which a round must not repeat for each package.
-        let checked_sets =
-            || self.machine.checked_sets.lock().unwrap_or_else(PoisonError::into_inner);
-        let place = self.set_place(&set.nar);
-        checked_sets().retain(|_, time| time.elapsed() < SET_CHECK_INTERVAL);
-        if checked_sets().contains_key(&set.nar) && place.exists() {
-            return Ok(place);
-        }
-
-        let tree: Tree =
-            self.tree_from_peers(set.archive()).map_err(|error| MemberError::Set(error.into()))?;
-        let root = release::request(&tree, "", eval::Mode::List)?.root;
-        if root == place {
-            checked_sets().insert(set.nar, Instant::now());
-        }
-        Ok(root)
-    }
-
-    /// Returns the directory that [`Call::set_directory`] would return, without downloading the set.
-    pub(crate) fn set_place(&self, nar: &NarHash) -> PathBuf {
-        self.machine.cache().trees().join(nar.to_hex()).join(release::PROJECT)
-    }
-
-    /// Returns the set of the group whose project directory is `root`, even if that does not exist yet.
-    pub(crate) fn set_at(&self, root: &Path) -> Result<Option<PackageSet>> {
-        let Some(group) = self.machine.group()?.filter(|_| self.machine.is_set(root)) else {
-            return Ok(None);
-        };
-        let mut sets = self.known_sets()?.into_iter().chain(group.terms().packages.iter().cloned());
-        Ok(sets.find(|set| self.set_place(&set.nar) == root))
-    }
-
-    /// Returns `true` if `root` is a set of a group, and the request leaves the policy as it is.
-    pub(crate) fn is_judged_by_group(&self, root: &Path) -> bool {
-        self.request.policy.is_none() && self.group_tree(root).is_some()
-    }
-
-    /// Returns the source tree if `root` is the project of a group's set, which may be an earlier one.
-    pub(crate) fn group_tree<'r>(&self, root: &'r Path) -> Option<&'r Path> {
-        let is_cached = |tree: &&Path| tree.parent() == Some(&self.machine.cache().trees());
-        root.parent().filter(is_cached).filter(|tree| {
-            self.request.authorship.publisher().is_none() && crate::sets::is_source_tree(tree)
-        })
-    }
+/// Returns the error for a store that follows `found`, and not the group that the user has chosen.
+fn other_group(found: &Document) -> Error {
+    let terms = found.terms();
+    MemberError::OtherGroup { name: terms.name.clone(), number: terms.number }.into()
 }

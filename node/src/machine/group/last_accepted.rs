@@ -6,10 +6,12 @@ use std::{
     sync::{Arc, PoisonError},
 };
 
+use attest::judgement::TrustState;
 use eval::Mode;
 use protocol::{id::ActionId, name::Name};
 use run::profile::Installed;
 use store::Store;
+use tracing::debug;
 use trust::{
     group::{Document, PackageSet},
     ledger::ExclusionReason,
@@ -33,8 +35,23 @@ struct Unaccepted {
     pending: BTreeSet<ActionId>,
 }
 
+impl Unaccepted {
+    /// Returns `true` if a step of an installed program is one that keeps this package from being
+    /// accepted.
+    fn is_held_up_by(&self, step: &Step, trust: &TrustState) -> Result<bool> {
+        if self.pending.contains(&step.action) {
+            return Ok(true);
+        }
+
+        // After a step was overruled, the same set leads to other actions than those in the trail.
+        let (accepted, _) = trust.outputs(&step.action, None, &step.name)?;
+        Ok(accepted.is_some_and(|(outputs, _)| !step.matches(&outputs)))
+    }
+}
+
 impl Call {
-    /// Returns the project from which this call takes a package. `current` is that of the current set.
+    /// Returns the project from which this call takes a package. `current` is that of the current
+    /// set.
     pub(crate) fn set_with_accepted(&self, current: &Path, attribute: &str) -> Result<PathBuf> {
         let Some((chosen, group)) = self.request.chosen_sets.as_ref().zip(self.machine.group()?)
         else {
@@ -55,7 +72,7 @@ impl Call {
         Ok(chosen[attribute].clone())
     }
 
-    /// Returns `None` if the current set applies.
+    /// Returns the project of the earlier set that stands in, or `None` if the current set applies.
     fn earlier_set(
         &self,
         group: &Document,
@@ -64,10 +81,12 @@ impl Call {
     ) -> Result<Option<PathBuf>> {
         let store = self.machine.store()?;
         let _connected = self.connect(&store, Reach::Peers)?;
+
         let Some(newest) = self.unaccepted(current, attribute)? else { return Ok(None) };
         if self.is_installed(&store, current, attribute, &newest)? {
             return Ok(None);
         }
+
         // A policy that needs this machine's own build would wait for the members in vain.
         if matches!(&newest.hindrance, Hindrance::Votes { verdict, .. } if needs_own_vote(verdict))
         {
@@ -77,12 +96,13 @@ impl Call {
         let mut delivered = DeliveredSets::new(self)?;
         let mut skipped = Vec::from_iter(delivered.next_set()?);
         let root = loop {
-            let next = delivered.next_set()?.filter(|_| skipped.len() <= SETS_BEHIND_MAX);
-            let set = match next {
-                Some(set) if self.may_be_built(&set, attribute)? => set,
-                _ => return Ok(None),
-            };
+            let Some(set) = delivered.next_set()? else { return Ok(None) };
+            if skipped.len() > SETS_BEHIND_MAX || !self.may_be_built(&set, attribute)? {
+                return Ok(None);
+            }
+
             let root = match self.set_directory(&set) {
+                // A set that no source supplies any more cannot stand in.
                 Err(Error::Member(MemberError::Set(_))) => return Ok(None),
                 root => root?,
             };
@@ -102,12 +122,16 @@ impl Call {
             hindrance: newest.hindrance,
             urgency: self.urgency(group, &mut delivered, &skipped)?,
         };
+
         // A command that only describes packages asks nothing, and shows the version with the fix.
         if lag.urgency.is_some() && !self.request.purpose.may_build() {
             return Ok(None);
         }
-        let consents = || self.machine.frontend.accepts_lag(&lag);
-        match lag::decide(lag.urgency.is_some(), lag.is_broken(), consents) {
+
+        let decision = lag::decide(lag.urgency.is_some(), lag.is_broken(), || {
+            self.machine.frontend.accepts_lag(&lag)
+        });
+        match decision {
             Decision::Earlier => {
                 self.machine.tell(Notice::Behind(&lag));
                 Ok(Some(root))
@@ -117,6 +141,7 @@ impl Call {
         }
     }
 
+    /// Returns the reason why passing over the `skipped` sets needs the user's consent, if it does.
     fn urgency(
         &self,
         group: &Document,
@@ -139,6 +164,7 @@ impl Call {
         Ok(None)
     }
 
+    /// Returns `None` if the package in the set at `root` is accepted, or built on this machine.
     fn unaccepted(&self, root: &Path, attribute: &str) -> Result<Option<Unaccepted>> {
         let plan = match self.fetch_reads(&Project::at(root), attribute) {
             Err(Error::Eval(error)) => {
@@ -156,6 +182,7 @@ impl Call {
             let Some(verdict) = verdict.filter(|verdict| verdict.accepted().is_none()) else {
                 continue;
             };
+
             let failed = failed_voters(&verdict);
             // A single liar must not keep users from building a fix.
             if policy.is_met_by(&failed) {
@@ -175,32 +202,44 @@ impl Call {
         attribute: &str,
         package: &Unaccepted,
     ) -> Result<bool> {
-        // After a step was overruled, the same set leads to other actions than those in the trail.
         let trust = self.judgement(store, None)?;
-        let is_open = |step: &Step| {
-            package.pending.contains(&step.action)
-                || matches!(trust.outputs(&step.action, None, &step.name), Ok((Some((outputs, _)), _)) if !step.matches(&outputs))
-        };
 
-        let is_from_set = |program: &Installed| match Trail::read(store.home(), program) {
-            Some(trail) => trail.steps.iter().any(is_open),
-            // An earlier release has saved no steps.
-            None => {
-                program.version.as_ref().map(Name::to_string) == self.version_in(root, attribute)
+        for program in self.machine.profile()?.programs()?.values() {
+            if program.from.file.is_some() || program.from.attribute != attribute {
+                continue;
             }
-        };
-        let programs = self.machine.profile()?.programs()?;
-        let mut same = programs
-            .values()
-            .filter(|program| program.from.file.is_none() && program.from.attribute == attribute);
-        Ok(same.any(is_from_set))
+
+            if let Some(trail) = Trail::read(store.home(), program) {
+                for step in &trail.steps {
+                    if package.is_held_up_by(step, &trust)? {
+                        return Ok(true);
+                    }
+                }
+            } else if self.has_same_version(program, root) {
+                // Earlier versions of Assize saved no steps, so only the versions can be compared.
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn has_same_version(&self, program: &Installed, root: &Path) -> bool {
+        program.version.as_ref().map(Name::to_string)
+            == self.version_in(root, &program.from.attribute)
     }
 
     /// Unlike [`Call::version`], also finds the version of a plain derivation.
     fn version_in(&self, root: &Path, attribute: &str) -> Option<String> {
         let evaluated =
             self.without_builds().evaluate(&Project::at(root), Some(attribute), Mode::Build);
-        evaluated.ok()?.1.roots.into_iter().next()?.version
+        match evaluated {
+            Ok((_, evaluation)) => evaluation.roots.into_iter().next()?.version,
+            // A broken package is one of the reasons to look for an earlier set.
+            Err(error) => {
+                debug!(attribute, %error, "cannot find the version of a package");
+                None
+            }
+        }
     }
 }
 

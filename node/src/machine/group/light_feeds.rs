@@ -21,19 +21,24 @@ impl Call {
         })
     }
 
-    /// Replaces all excerpts with whole feeds, for an operation that searches the store's statements.
+    /// Replaces all excerpts with whole feeds, for an operation that searches the store's
+    /// statements.
     pub fn require_whole_feeds(&self, store: &Arc<Store>) -> Result<()> {
-        let partial = || self.partial_feed(store);
-        if partial()?.is_none() {
+        if self.partial_feed(store)?.is_none() {
             return Ok(());
         }
+
         let whole = self.with_whole_feeds();
         whole.ask_mirrors(store)?;
         self.take_contact_from(&whole);
-        partial()?.map_or(Ok(()), |key| Err(MemberError::PartialFeed(key).into()))
+
+        match self.partial_feed(store)? {
+            Some(key) => Err(MemberError::PartialFeed(key).into()),
+            None => Ok(()),
+        }
     }
 
-    /// Returns a key of whose feed the store lacks some known entries.
+    /// Returns a key whose feed is known to have entries that the store lacks.
     pub(crate) fn partial_feed(&self, store: &Store) -> Result<Option<AttesterKey>> {
         let excerpts = self.excerpts(store, Gaps::Doubted)?;
         Ok(excerpts.and_then(|excerpts| Some(excerpts.feeds().first()?.0.attester())))
@@ -41,10 +46,13 @@ impl Call {
 
     /// Returns the excerpts that go beyond the feeds in the store.
     pub(crate) fn light_feeds(&self, store: &Store) -> Result<Option<Arc<LightFeeds>>> {
-        match self.last_contact() {
-            Some(contact) => Ok(contact.light),
-            None => self.machine.group()?.map(|_| self.load_light_feeds(store, None)).transpose(),
+        if let Some(contact) = self.last_contact() {
+            return Ok(contact.light);
         }
+        if self.machine.group()?.is_none() {
+            return Ok(None);
+        }
+        self.load_light_feeds(store, None).map(Some)
     }
 
     pub(crate) fn load_light_feeds(
@@ -54,13 +62,15 @@ impl Call {
     ) -> Result<Arc<LightFeeds>> {
         let roster = self.attesters()?;
         let voters = roster.iter().map(|(_, attester)| attester.key).collect();
+
         let frontend = self.machine.frontend.clone();
         let names = roster.clone();
-        let report = move |key: &_| {
+        let on_unavailable = Box::new(move |key: &_| {
             frontend.notify(Event::VotesUnavailable { key, name: names.name_of(key) })
-        };
+        });
         let mut feeds =
-            LightFeeds::load(store, self.machine.cache(), voters, mirrors, Box::new(report))?;
+            LightFeeds::load(store, self.machine.cache(), voters, mirrors, on_unavailable)?;
+
         let frontend = self.machine.frontend.clone();
         feeds.on_false_index = Box::new(move |key| {
             frontend.notice(Notice::FalseIndex { key, name: roster.name_of(key) })

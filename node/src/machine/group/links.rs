@@ -7,8 +7,10 @@ use mirror::{Address, Link, invitation::Invitation};
 use net::{control::NodeClient, handle::Handle, tickets};
 use protocol::ticket::Ticket;
 use tokio::time::{sleep, timeout};
+use tracing::debug;
 use trust::group::Document;
 
+use super::versions;
 use crate::{
     machine::{Call, Error, Event, JoinPlan, MemberError, Result, error::extra::ExtraError},
     supplier::on_thread,
@@ -23,7 +25,7 @@ const NODES_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval at which those nodes are asked.
 const NODES_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The version that a link pins, and the mirror that has supplied it.
+/// The version that a link names, and the mirror that has supplied it.
 struct Opened {
     document: Document,
     mirror: Option<Address>,
@@ -36,10 +38,7 @@ impl Call {
     /// agreed version until then.
     pub fn link(&self, document: &Document, first: Option<Address>) -> Result<Invitation> {
         let home = self.machine.home();
-        let running = NodeClient::connect(home).ok();
-        let status =
-            running.map(|node| self.block_on(node.status())).transpose()?.and_then(Result::ok);
-        let own = status.as_ref().and_then(tickets::from_status);
+        let own = running_ticket(self)?;
         let first = if first.is_some() { first } else { serving_mirror(self, document)? };
         let mut link = Invitation::new(document, first, tickets::listed(home, document, own));
 
@@ -52,11 +51,27 @@ impl Call {
     }
 }
 
+/// Returns the ticket of the store's node, if it is running and listens.
+fn running_ticket(call: &Call) -> Result<Option<Ticket>> {
+    let Ok(node) = NodeClient::connect(call.machine.home()) else { return Ok(None) };
+
+    match call.block_on(node.status())? {
+        Ok(status) => Ok(tickets::from_status(&status)),
+        // The link still works with the addresses in the group's document.
+        Err(error) => {
+            debug!(%error, "cannot get the status of the node");
+            Ok(None)
+        }
+    }
+}
+
 /// Returns the first mirror that has a version. The others get it only with their next push.
 fn serving_mirror(call: &Call, document: &Document) -> Result<Option<Address>> {
-    let Some(mirrors) = call.mirrors().filter(|_| document.terms().mirrors.len() > 1) else {
+    let Some(mirrors) = call.mirrors() else { return Ok(None) };
+    if document.terms().mirrors.len() <= 1 {
         return Ok(None);
-    };
+    }
+
     let document = document.clone();
     call.block_on_thread(move || mirrors.first_with(&document))
 }
@@ -68,8 +83,10 @@ impl Call {
         let machine = &self.machine;
         machine.create_home()?;
         let attester = Some(machine.key()?.attester());
+
         let ticket = match NodeClient::connect(machine.home()) {
             Ok(node) => tickets::from_status(&self.block_on(node.status())??),
+            // No node is running, so the settings tell where it would listen.
             Err(_) => {
                 self.block_on(tickets::predict(machine.home(), &machine.config()?.network))??
             }
@@ -77,15 +94,17 @@ impl Call {
         Ok(Ticket { attester, ..ticket.ok_or(ExtraError::NotListening)? })
     }
 
-    /// Like [`Call::plan_join`], for the version that a link pins.
+    /// Like [`Call::plan_join`], for the version that a link names.
     pub fn plan_invitation(&self, link: &Invitation) -> Result<JoinPlan> {
         let machine = &self.machine;
         if self.request.offline || machine.config()?.fetch.offline {
             return Err(MemberError::Offline.into());
         }
+
         let needs_node = !link.nodes.is_empty() && machine.client().is_none();
         let _temporary =
-            needs_node.then(|| machine.start_node(&machine.store()?, true)).transpose()?;
+            if needs_node { Some(machine.start_node(&machine.store()?, true)?) } else { None };
+
         let Opened { document, mirror } = self.block_on(open(self, link))??;
         self.plan_join_by(document, mirror.or(link.mirrors.first().cloned()), Some(link))
     }
@@ -95,14 +114,22 @@ impl Call {
 async fn open(call: &Call, link: &Invitation) -> Result<Opened> {
     let handle = call.machine.handle();
     handle.introduce(&link.nodes).await;
-    let mirrors = link.mirrors.iter().map(|mirror| from_mirror(call, mirror, link).boxed_local());
-    let nodes = (!link.nodes.is_empty()).then(|| from_nodes(call, &handle, link).boxed_local());
-    let mut attempts = FuturesUnordered::from_iter(mirrors.chain(nodes).enumerate().map(
+
+    let mut sources = Vec::new();
+    for mirror in &link.mirrors {
+        sources.push(from_mirror(call, mirror, link).boxed_local());
+    }
+    if !link.nodes.is_empty() {
+        sources.push(from_nodes(call, &handle, link).boxed_local());
+    }
+
+    let mut attempts = FuturesUnordered::from_iter(sources.into_iter().enumerate().map(
         async |(place, attempt)| {
             sleep(if place == 0 { Duration::ZERO } else { HEAD_START }).await;
             (place, attempt.await)
         },
     ));
+
     let mut first_error = Error::from(ExtraError::LinkUnanswered);
     while let Some((place, result)) = attempts.next().await {
         match result {
@@ -113,7 +140,8 @@ async fn open(call: &Call, link: &Invitation) -> Result<Opened> {
                 return Ok(opened);
             }
             Err(error) if place == 0 => first_error = error,
-            Err(_) => {}
+            // The error may contain the link's address, which must stay out of the log.
+            Err(_) => debug!(place, "a further source of the link has failed"),
         }
     }
     Err(first_error)
@@ -127,14 +155,15 @@ async fn from_mirror(call: &Call, address: &Address, link: &Invitation) -> Resul
 }
 
 async fn from_nodes(call: &Call, handle: &Handle, link: &Invitation) -> Result<Opened> {
-    // A copy without enough signatures has the same hash, and must not hide a complete one.
-    let is_pinned = |offer: &Document| {
-        offer.acknowledgement() == link.version && offer.check_adoption(None, u64::MAX).is_ok()
-    };
     let ask = async {
         loop {
             let files = handle.versions(link.version.number, link.secret).await;
-            match files.iter().flat_map(|file| Document::parse(file.as_bytes())).find(is_pinned) {
+            // A copy without enough signatures has the same hash, and must not hide a complete one.
+            let complete = versions::parse_offers(&files).find(|offer| {
+                offer.acknowledgement() == link.version
+                    && offer.check_adoption(None, u64::MAX).is_ok()
+            });
+            match complete {
                 Some(document) => return Opened { document, mirror: None },
                 None => sleep(NODES_INTERVAL).await,
             }
@@ -143,11 +172,11 @@ async fn from_nodes(call: &Call, handle: &Handle, link: &Invitation) -> Result<O
     if let Ok(opened) = timeout(NODES_TIMEOUT, ask).await {
         return Ok(opened);
     }
-    Err(match call.machine.client() {
-        Some(node) if node.status().await?.peers.is_empty() => {
-            ExtraError::LinkUnreachable(link.addresses())
-        }
-        _ => ExtraError::LinkUnanswered,
+
+    if let Some(node) = call.machine.client()
+        && node.status().await?.peers.is_empty()
+    {
+        return Err(ExtraError::LinkUnreachable(link.addresses()).into());
     }
-    .into())
+    Err(ExtraError::LinkUnanswered.into())
 }

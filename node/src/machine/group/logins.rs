@@ -6,6 +6,7 @@ use attest::audience;
 use fetch::logins::{Logins, SECRET_BYTES_MAX, Source, VARIABLE};
 use local::records::Records;
 use mirror::Address;
+use tracing::debug;
 
 use crate::machine::{Machine, Result};
 
@@ -18,10 +19,13 @@ pub fn set(machine: &Machine, address: &Address, secret: Option<&str>) -> Result
     let address = address.to_string();
     if let Some(secret) = secret {
         check_length(secret, "the secret")?;
+        if Logins::default().add(&address, secret, Source::Store).is_none() {
+            return Err(
+                io::Error::other("expected one line with `USER:PASSWORD` or a token").into()
+            );
+        }
     }
-    if secret.is_some_and(|text| Logins::default().add(&address, text, Source::Store).is_none()) {
-        return Err(io::Error::other("expected one line with `USER:PASSWORD` or a token").into());
-    }
+
     machine.create_home()?;
     let old = file(machine).change(|all| match secret {
         Some(secret) => all.insert(address, secret.to_owned()),
@@ -36,9 +40,17 @@ pub(super) fn read(machine: &Machine) -> Result<Logins> {
     Ok(logins)
 }
 
-/// Returns `true` if the variable has the secret that an address gets, whatever the store has.
+/// Returns `true` if the environment variable has a secret for an address, which overrides the
+/// stored one.
 pub fn is_in_variable(machine: &Machine, address: &Address) -> bool {
-    read(machine).is_ok_and(|all| all.source(&address.to_string()) == Some(Source::Variable))
+    match read(machine) {
+        Ok(logins) => logins.source(&address.to_string()) == Some(Source::Variable),
+        // The answer only selects a warning. The next request to a mirror returns this error.
+        Err(_) => {
+            debug!("cannot read the logins");
+            false
+        }
+    }
 }
 
 fn check_length(secret: &str, subject: &str) -> io::Result<()> {
@@ -63,23 +75,35 @@ fn for_each(
     machine: &Machine,
     mut visit: impl FnMut(&str, &str, Source) -> Option<()>,
 ) -> Result<()> {
-    let mut add = |address: &str, secret: &str, source| {
-        visit(&Address::with_fragment(address).ok()?.0.to_string(), secret.trim(), source)
-    };
     for (address, secret) in file(machine).read::<String>()? {
-        add(&address, &secret, Source::Store)
+        normalized(&address)
+            .and_then(|address| visit(&address, secret.trim(), Source::Store))
             .ok_or_else(|| io::Error::other("the store's `logins.json` is damaged"))?;
     }
+
     let lines = std::env::var_os(VARIABLE).unwrap_or_default();
     for (line, number) in lines.to_string_lossy().lines().map(str::trim).zip(1..) {
-        let (address, secret) = line.split_once([' ', '\t']).unwrap_or_default();
-        check_length(secret, &format!("the secret in line {number} of {VARIABLE}"))?;
-        if !line.is_empty() && add(address, secret, Source::Variable).is_none() {
-            return Err(io::Error::other(format!(
-                "line {number} of {VARIABLE} is not `URL SECRET`"
-            ))
-            .into());
+        if line.is_empty() {
+            continue;
         }
+
+        let (address, secret) =
+            line.split_once([' ', '\t']).ok_or_else(|| malformed_line(number))?;
+        check_length(secret, &format!("the secret in line {number} of {VARIABLE}"))?;
+        normalized(address)
+            .and_then(|address| visit(&address, secret.trim(), Source::Variable))
+            .ok_or_else(|| malformed_line(number))?;
     }
     Ok(())
+}
+
+/// Returns `None` for an invalid address. The parser's error is dropped, because it may quote a
+/// secret.
+fn normalized(address: &str) -> Option<String> {
+    let (address, _fragment) = Address::with_fragment(address).ok()?;
+    Some(address.to_string())
+}
+
+fn malformed_line(number: usize) -> io::Error {
+    io::Error::other(format!("line {number} of {VARIABLE} is not `URL SECRET`"))
 }

@@ -3,6 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    io::ErrorKind,
     sync::Arc,
     time::Duration,
 };
@@ -16,7 +17,7 @@ use protocol::{
 use serde_json::json;
 use store::{GetError, LookupError, Store, stock::Stock};
 use tokio::time::Instant;
-use tracing::debug;
+use tracing::{debug, warn};
 use trust::{
     resolve::{NodeState, OutputSource},
     turns::Duty,
@@ -34,6 +35,12 @@ use crate::machine::{
 };
 use crate::realise::RealiseError;
 
+const SECONDS_PER_DAY: u64 = 86_400;
+
+/// The number of places by which the first job moves each day. It is a prime, so that each job of a
+/// smaller set comes first in turn.
+const DAILY_SHIFT: u64 = 7919;
+
 /// The attributes of the group's sets, by their result.
 #[derive(Default)]
 pub struct GroupBuild {
@@ -41,6 +48,20 @@ pub struct GroupBuild {
     pub failed: Vec<(String, Error)>,
     /// The attributes for which there was no time, or no space on the disk.
     pub left: Vec<String>,
+}
+
+impl GroupBuild {
+    /// Puts the attributes into the order in which they first occur in `jobs`.
+    fn sort_like(&mut self, jobs: &[Job]) {
+        let mut positions = BTreeMap::new();
+        for (position, job) in jobs.iter().enumerate() {
+            positions.entry(job.attribute.as_str()).or_insert(position);
+        }
+
+        self.done.sort_by_key(|attribute| positions.get(attribute.as_str()).copied());
+        self.left.sort_by_key(|attribute| positions.get(attribute.as_str()).copied());
+        self.failed.sort_by_key(|(attribute, _)| positions.get(attribute.as_str()).copied());
+    }
 }
 
 /// The arguments of [`Call::build_group`], and a way to publish votes early.
@@ -54,8 +75,8 @@ pub struct GroupWork<'w> {
 }
 
 impl Call {
-    /// Builds what `member`, or else this machine, has not voted for. `only` replaces the attributes
-    /// in the document.
+    /// Builds what `member`, or else this machine, has not voted for. `only` replaces the
+    /// attributes in the document.
     pub fn build_group(
         &self,
         member: Option<&Name>,
@@ -72,17 +93,21 @@ impl Call {
         self.machine.check_confined()?;
         let deadline = time.and_then(|time| Instant::now().checked_add(time));
         let store = self.machine.store()?;
+
         // Each package would otherwise connect to the group's nodes anew.
         let _connected = self.connect(&store, Reach::Peers)?;
         let group = self.latest_group()?.ok_or(MemberError::NoGroup)?;
         group.check_expiry(attest::now())?;
+
         let own = group.member(&self.machine.keys().attesters()?);
         let member =
             member.or(own).ok_or_else(|| MemberError::NotMember(group.terms().name.clone()))?;
         if group.members().get(member).is_none() {
             return Err(MemberError::Unknown { kind: "member", name: member.to_string() }.into());
         }
-        // Without its feed, a job would build everything again.
+
+        // A job with a key file learns its earlier votes from the mirrors. If it cannot reach them,
+        // it would build everything again.
         if Some(member) != own
             && self.insist(&store)?
             && let Some(contact) = self.last_contact().filter(|contact| contact.is_cut_off())
@@ -90,18 +115,23 @@ impl Call {
         {
             return Err(unreached.into());
         }
+
         let mut agenda = Agenda::new(self, group.clone(), member.clone(), only)?;
         let all = agenda.jobs.clone();
         // A package that never finishes in time must not block the same others every day.
         if time.is_some() && only.is_empty() && !all.is_empty() {
-            agenda.jobs.rotate_left((attest::now() / 86_400 * 7919) as usize % all.len());
+            let day = attest::now() / SECONDS_PER_DAY;
+            agenda.jobs.rotate_left((day * DAILY_SHIFT) as usize % all.len());
         }
+
         let mut builder = self.as_member(member, jobs, deadline);
         if Some(member) != own && self.request.purpose.may_build() {
             builder.request.purpose = Purpose::BuildForKeyFile;
         }
+
+        // If nothing has changed since the last complete run, no package needs an evaluation.
         let key = format!("group build {:?} {member}", self.machine.home());
-        let has_lost_entries = std::fs::remove_file(signing::loss_mark(store.home())).is_ok();
+        let has_lost_entries = take_loss_mark(&store);
         let mut result = GroupBuild::default();
         if !has_lost_entries
             && self.machine.cache().get(key.as_bytes()) == Some(builder.progress(&store, &all)?)
@@ -111,21 +141,19 @@ impl Call {
             result = builder.build_each(&store, agenda, publish)?;
         }
 
-        // The builds have reported a key that cannot sign, and a push or a node signs the report later.
+        // If the key cannot sign, the builds have already said so. A push or the node signs the
+        // report later.
         if Some(member) == own
             && let Err(error) = self.report_results(&store, || self.machine.unlocked_key())
         {
             debug!(%error, "cannot sign the results");
         }
+
         if result.done.len() == all.len() {
             self.machine.cache().put(key.as_bytes(), &builder.progress(&store, &all)?);
         }
-        let positions =
-            BTreeMap::from_iter(all.iter().enumerate().rev().map(|(at, job)| (&job.attribute, at)));
-        let position = |attribute: &String| positions.get(attribute).copied();
-        result.done.sort_by_key(position);
-        result.left.sort_by_key(position);
-        result.failed.sort_by_key(|(attribute, _)| position(attribute));
+
+        result.sort_like(&all);
         Ok(result)
     }
 
@@ -144,7 +172,8 @@ impl Call {
         })
     }
 
-    /// Returns everything whose change can make finished work unfinished.
+    /// Returns a fingerprint of everything whose change can make finished work unfinished. A
+    /// missing or damaged archive changes it by being left out.
     fn progress(&self, store: &Arc<Store>, jobs: &[Job]) -> Result<Vec<u8>> {
         let work = jobs.iter().map(|job| (&job.root, &job.attribute));
         let trust = self.judgement(store, None)?;
@@ -153,7 +182,8 @@ impl Call {
             .keys()
             .map(|(key, _)| store.head(key).map(|head| (key, head.last())))
             .collect::<Result<_, _>>()?;
-        let mut present = BTreeSet::from_iter(self.machine.offered());
+
+        let mut present = self.machine.offered()?;
         for set in BTreeSet::from_iter(jobs.iter().map(|job| job.set.nar)) {
             present.extend(Stock::new(store.home()).list(&bare(&set)).map_err(LookupError::from)?);
         }
@@ -165,6 +195,12 @@ impl Call {
         Ok(format!("{all:?}").into())
     }
 
+    /// Returns `false` for a job with a key file. It begins with an empty store, and its mirror
+    /// keeps the archives.
+    fn keeps_archives(&self) -> bool {
+        self.request.purpose != Purpose::BuildForKeyFile
+    }
+
     fn build_each(
         &self,
         store: &Arc<Store>,
@@ -174,9 +210,8 @@ impl Call {
         let collector = self.without_builds().with(|request| request.deadline = None);
         let mut space = Space::new(store);
         let mut result = GroupBuild::default();
-        // A job with a key file begins with an empty store, and its mirror keeps the archives.
-        let keeps = self.request.purpose != Purpose::BuildForKeyFile;
-        if keeps {
+
+        if self.keeps_archives() {
             let finished = agenda.take_finished(self, store)?;
             for job in &finished.unsigned {
                 collector.build_job(store, job)?;
@@ -188,30 +223,31 @@ impl Call {
 
         let mut last_duty = Duty::Share;
         while let Some(turn) = agenda.next(self, store)? {
-            if std::mem::replace(&mut last_duty, turn.duty) < turn.duty && result.left.is_empty() {
+            let is_less_urgent = turn.duty > last_duty;
+            if is_less_urgent && result.left.is_empty() {
                 publish();
             }
+            last_duty = turn.duty;
+
             let job = agenda.jobs.remove(turn.index);
-            let build = |space: &Space| match space.is_used_up
-                || self.request.deadline.is_some_and(|end| end <= Instant::now())
-            {
-                true => Err(Error::TimeUp),
-                false => job.until_withdrawn(self, &agenda.member).build_job(store, &job),
-            };
-            let mut built = build(&space);
+            let mut built = self.build_within_limits(store, &job, &agenda.member, &space);
             if built.as_ref().is_err_and(is_full_disk)
                 && space.reclaim(&self.machine, store, true)?
             {
-                built = build(&space);
+                built = self.build_within_limits(store, &job, &agenda.member, &space);
             }
-            if built.is_err() {
-                // Another package may have needed this one. The next job will take it as finished,
-                // so its archives must be pushed now. Without a complete evaluation, there are none.
-                let _ = collector.build_job(store, &job);
+
+            // This package may have been built as a part of another. The next run will then take it
+            // as finished, so its archives must be offered for the push now.
+            if built.is_err()
+                && let Err(error) = collector.build_job(store, &job)
+            {
+                debug!(job.attribute, %error, "an unfinished package has no archives to offer");
             }
-            if keeps {
+            if self.keeps_archives() {
                 built = built.and(job.take_stock(self, store, &agenda.group).map(drop));
             }
+
             let attribute = job.attribute;
             space.reclaim(&self.machine, store, built.as_ref().is_err_and(is_full_disk))?;
             match built {
@@ -221,13 +257,29 @@ impl Call {
                 Err(error) => result.failed.push((attribute, error)),
             }
         }
+
         if space.is_used_up && !result.left.is_empty() {
             self.machine.tell(Notice::DiskNeededForPush);
         }
         Ok(result)
     }
 
-    /// Builds a package. Signs a failure that would recur on any machine, so that users do not repeat it.
+    /// Builds a package, unless the time or the disk space is used up.
+    fn build_within_limits(
+        &self,
+        store: &Arc<Store>,
+        job: &Job,
+        member: &Name,
+        space: &Space,
+    ) -> Result<()> {
+        if space.is_used_up || self.request.deadline.is_some_and(|end| end <= Instant::now()) {
+            return Err(Error::TimeUp);
+        }
+        job.until_withdrawn(self, member).build_job(store, job)
+    }
+
+    /// Builds a package. Signs a failure that would recur on any machine, so that users do not
+    /// repeat it.
     pub(super) fn build_job(&self, store: &Arc<Store>, job: &Job) -> Result<()> {
         // A damaged input has left the store, so the next attempt makes it again.
         let mut damaged = BTreeSet::new();
@@ -248,21 +300,24 @@ impl Call {
                 debug!(%error, "cannot sign a failure");
             }
         }
-        built.and_then(|()| job.note(self, store))
+
+        built?;
+        job.note(self, store)
     }
 
+    /// Builds the steps that lack the member's vote, and restores lost outputs and sources.
     fn build_missing(&self, store: &Arc<Store>, job: &Job) -> Result<()> {
         let (root, mut evaluation) =
             self.evaluate(&Project::at(&job.root), Some(&job.attribute), Mode::Build)?;
         let resolution = self.machine.resolve(&self.judgement(store, None)?, &evaluation)?;
-        let keeps = self.request.purpose != Purpose::BuildForKeyFile;
         let first = evaluation.roots.first().cloned();
 
         let mut present = Vec::new();
         let mut lost = Vec::new();
         for node in resolution.nodes.iter().filter(|node| node.root || node.fetch) {
             let NodeState::Accepted { outputs, by, .. } = &node.state else { continue };
-            let is_lost = keeps && outputs.values().any(|output| !store.contains(&output.nar));
+            let is_lost = self.keeps_archives()
+                && outputs.values().any(|output| !store.contains(&output.nar));
             if node.root {
                 present.push(outputs);
             }
@@ -272,6 +327,7 @@ impl Call {
                 evaluation.roots.retain(|root| root.derivation != node.derivation);
             }
         }
+
         self.machine.offer(store, &evaluation, present)?;
         if !self.request.purpose.may_build() {
             return Ok(());
@@ -280,15 +336,35 @@ impl Call {
         if !evaluation.roots.is_empty() {
             self.build(store, &root, &evaluation, &self.request.reading)?;
         }
-        // A source is fetched again while the web still has it. The vote stands even if that fails.
-        if let Some(first) = first.filter(|_| !lost.is_empty()) {
-            let as_root = |derivation| Root { derivation, output: None, ..first.clone() };
-            evaluation.roots = lost.into_iter().map(as_root).collect();
+
+        // A lost source is fetched again while the web still has it. The vote stands even if that
+        // fails.
+        if !lost.is_empty()
+            && let Some(first) = first
+        {
+            evaluation.roots = lost
+                .into_iter()
+                .map(|derivation| Root { derivation, output: None, ..first.clone() })
+                .collect();
             let options =
                 BuildOptions { keep_going: true, share: false, ..self.request.reading.clone() };
             self.build_some(store, &root, &evaluation, &options)?;
         }
         Ok(())
+    }
+}
+
+/// Removes the mark which says that entries of the member's report were lost. Returns `true` if
+/// there was one, so that the finished packages must be noted again.
+pub(super) fn take_loss_mark(store: &Store) -> bool {
+    match std::fs::remove_file(signing::loss_mark(store.home())) {
+        Ok(()) => true,
+        Err(error) if error.kind() == ErrorKind::NotFound => false,
+        // Obeying a mark that stays would restart the member's work at every step.
+        Err(error) => {
+            warn!(%error, "cannot remove the mark for lost entries");
+            false
+        }
     }
 }
 

@@ -3,13 +3,30 @@
 use std::sync::Arc;
 
 use attest::{agreement::Agreement, group::Membership};
+use mirror::Address;
 use protocol::name::Name;
 use store::Store;
+use tracing::debug;
 use trust::group::{Chain, Document};
 
 use crate::machine::{
     Call, Error, Event, Machine, MemberError, Result, Standing, error::extra::ExtraError,
 };
+
+/// Returns the mirror in the link by which the store has joined.
+pub(super) fn link_address(membership: &Membership) -> Option<Address> {
+    parse_mirror(membership.address.as_ref()?)
+}
+
+/// Parses a stored address. An invalid one is skipped, because the group's other sources may work.
+pub(super) fn parse_mirror(text: &str) -> Option<Address> {
+    let address = text.parse().ok();
+    if address.is_none() {
+        // The log must not contain the address, which may include a login.
+        debug!("skipping a mirror with an invalid address");
+    }
+    address
+}
 
 impl Call {
     /// Returns the state of the group, without using the network.
@@ -24,6 +41,7 @@ impl Call {
     pub(crate) fn check_quorum(&self, store: &Arc<Store>) -> Result<()> {
         let Some(Standing { document, trust, .. }) = self.standing(store)? else { return Ok(()) };
         document.check_expiry(attest::now())?;
+
         if !trust.policy().has_quorum(trust.voters()) {
             return Err(MemberError::NoQuorum(document.terms().name.clone()).into());
         }
@@ -52,9 +70,11 @@ impl Machine {
             let mut stored: Membership = stored.ok_or(MemberError::NoGroup)?;
             let old = stored.chain.current().clone();
             Agreement::keep(self.home(), &stored.chain)?;
+
             for version in chain.versions() {
                 stored.chain.adopt(version.clone(), attest::now())?;
             }
+
             stored.forget_removed_address();
             self.mark_privacy(&stored, None)?;
             self.notify(Event::GroupChanged { old: &old, new: stored.chain.current() });

@@ -10,21 +10,26 @@ use protocol::secret::Secret;
 use trust::group::{Chain, Document, GroupError};
 
 use crate::{
-    machine::{Call, Event, Machine, Result, group::rival_versions, notice::Notice},
+    machine::{
+        Call, Event, Machine, Result,
+        group::{rival_versions, versions},
+        notice::Notice,
+    },
     supplier::Supplier as _,
 };
 
 /// Time that nodes get to connect if a mirror has already answered.
 const CONNECT_TIME: Duration = Duration::from_secs(2);
 
+/// Interval at which a waiting command checks whether a node of the group has connected.
 const COMPANY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The result of asking the nodes.
 #[derive(Clone, Copy, Default)]
 pub(super) struct NodesAsked {
-    /// `true` if a node of the group has answered, or if this machine has a listed one.
+    /// `true` if a node of the group has answered, or if the group lists this machine's own node.
     pub(super) has_answer: bool,
-    /// `true` if not even another peer has connected.
+    /// `true` if no peer at all has connected, from the group or from outside.
     pub(super) is_alone: bool,
     /// `true` if a named node has not connected.
     pub(super) has_absent: bool,
@@ -40,16 +45,19 @@ impl Call {
             self.machine.notify(Event::NotSynced);
         }
         self.report_absent(node)?;
+
         let company = self.block_on(self.machine.handle().company())?;
         let has_answer = !company.nodes.is_empty() || self.machine.is_listed()?;
         if !has_answer && !has_mirror && self.machine.group_has_nodes()? {
             self.machine.tell(Notice::NoNodeAnswers);
         }
+
         Ok(NodesAsked { has_answer, is_alone, has_absent: !status.absent.is_empty() })
     }
 
     /// Returns `true` as soon as a node of the group is connected, if this call has just waited in
-    /// vain for another one. A command can start several temporary nodes, and should wait only once.
+    /// vain for another one. A command can start several temporary nodes, and should wait only
+    /// once.
     pub(crate) fn reaches_survivor(&self, node: &NodeClient) -> Result<bool> {
         if !self
             .last_contact()
@@ -57,6 +65,7 @@ impl Call {
         {
             return Ok(false);
         }
+
         let handle = self.machine.handle();
         let survivor = async {
             while handle.company().await.nodes.is_empty() {
@@ -84,13 +93,15 @@ impl Call {
         while number <= chain.current().terms().number {
             number += 1;
             let files = self.block_on(handle.versions(number, secret))?;
-            let offers = files.iter().flat_map(|file| Document::parse(file.as_bytes()));
+            let offers = versions::parse_offers(&files);
             for offer in offers.filter(|offer| offer.terms().number == number) {
                 // Any other error only shows that the peer has joined another group.
                 if let Err(fork @ GroupError::Fork(_)) = chain.adopt(offer.clone(), attest::now()) {
                     let rival =
                         chain.versions().iter().find(|version| version.terms().number == number);
-                    if let Some((rival, _)) = rival.zip(self.machine.group()?) {
+                    if self.machine.group()?.is_some()
+                        && let Some(rival) = rival
+                    {
                         rival_versions::remember(&self.machine, [rival.clone(), offer])?;
                     }
                     return Err(fork.into());
@@ -112,18 +123,23 @@ async fn wait_for_votes(
     {
         return Ok(false);
     }
-    let followed = async || {
-        let feeds = node.status().await?.feeds;
-        Ok::<_, ControlError>(feeds.statements.saturating_sub(feeds.unfollowed_statements))
-    };
-    // A newcomer needs long for the feeds of a large set. A trickle must not keep it waiting.
+
+    // The feeds of a large set take a newcomer several waits. Each wait must bring a full message,
+    // so that a peer cannot hold up the command by sending a trickle.
     loop {
-        let before = followed().await?;
+        let before = followed_statements(node).await?;
         let is_synced = node.statements().await?;
-        if is_synced || followed().await? < before + protocol::limits::MESSAGE_ITEMS_MAX as u64 {
+        let expected = before + protocol::limits::MESSAGE_ITEMS_MAX as u64;
+        if is_synced || followed_statements(node).await? < expected {
             return Ok(is_synced);
         }
     }
+}
+
+/// Returns the number of statements in the feeds that the node follows.
+async fn followed_statements(node: &NodeClient) -> Result<u64, ControlError> {
+    let feeds = node.status().await?.feeds;
+    Ok(feeds.statements.saturating_sub(feeds.unfollowed_statements))
 }
 
 impl Machine {

@@ -1,6 +1,10 @@
 //! Remembers the archives that users of shared packages need, so that a push writes them.
 
-use std::fs::{self, File};
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::ErrorKind,
+};
 
 use eval::Evaluation;
 use protocol::{
@@ -27,13 +31,17 @@ impl Machine {
     ) -> Result<()> {
         let mut nars =
             Vec::from_iter(outputs.into_iter().flat_map(Outputs::values).map(|output| output.nar));
+
         for derivation in evaluation.derivations.values() {
             let Kind::Fetch(fetch) = derivation.kind() else { continue };
-            nars.extend(fetch.locations.iter().filter_map(|location| match location.parse() {
-                Ok(Location::Archive(archive)) => Some(archive.nar),
-                _ => None,
-            }));
+            for location in &fetch.locations {
+                // An invalid location is reported when it is fetched.
+                if let Ok(Location::Archive(archive)) = location.parse() {
+                    nars.push(archive.nar);
+                }
+            }
         }
+
         self.offer_archives(store, nars)
     }
 
@@ -44,14 +52,26 @@ impl Machine {
     ) -> Result<()> {
         let directory = self.home().join(OFFERED);
         fs::create_dir_all(&directory)?;
+
         for nar in nars.into_iter().filter(|nar| store.is_shared_nar(nar)) {
             File::options().append(true).create(true).open(directory.join(bare(&nar)))?;
         }
         Ok(())
     }
 
-    pub(super) fn offered(&self) -> impl Iterator<Item = NarHash> {
-        let marks = fs::read_dir(self.home().join(OFFERED)).into_iter().flatten().flatten();
-        marks.flat_map(|mark| format!("nar:{}", mark.file_name().display()).parse())
+    pub(super) fn offered(&self) -> Result<BTreeSet<NarHash>> {
+        let marks = match fs::read_dir(self.home().join(OFFERED)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(BTreeSet::new()),
+            marks => marks?,
+        };
+
+        let mut nars = BTreeSet::new();
+        for mark in marks {
+            // Other programs may leave files here, such as `.DS_Store`.
+            if let Ok(nar) = format!("nar:{}", mark?.file_name().display()).parse() {
+                nars.insert(nar);
+            }
+        }
+        Ok(nars)
     }
 }

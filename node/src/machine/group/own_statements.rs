@@ -9,17 +9,20 @@ use crate::machine::{Machine, Result};
 
 impl Machine {
     /// Returns the group's version if this machine is a member, and has not acknowledged it yet.
-    /// After a clock was ahead, another acknowledgement makes the feed fresh again.
+    /// Also returns it if the feed was signed while the clock was ahead, because only another
+    /// acknowledgement makes that feed fresh again.
     pub fn unacknowledged(&self, store: &Store) -> Result<Option<Document>> {
         let Some((group, key)) = self.group()?.zip(self.keys().attester()?) else {
             return Ok(None);
         };
+
         let last = Summary::read(store, self.cache(), &key, Some(&group))?.acknowledged;
         let is_member = group.member(&self.keys().attesters()?).is_some();
         let is_ahead =
             attest::news::is_ahead(&attest::key_status(store, &key)?, &store.head(&key)?);
+
         let is_due = is_ahead || last.is_none_or(|last| last.number < group.terms().number);
-        Ok((is_member && is_due).then_some(group))
+        if is_member && is_due { Ok(Some(group)) } else { Ok(None) }
     }
 
     /// Returns the acknowledgement, the approval and the name of the node that the feed lacks.
@@ -31,6 +34,7 @@ impl Machine {
         let chain = &group.chain;
         let current = chain.current();
         let own = self.keys().attesters()?;
+
         // A member who has just been removed may still approve that.
         if chain.versions().iter().all(|version| version.member(&own).is_none()) {
             return Ok(Vec::new());

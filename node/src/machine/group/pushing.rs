@@ -1,5 +1,7 @@
 //! Writes this machine's mirror: archives, the group's documents, feeds, heads and envelopes.
 
+mod batch;
+
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
@@ -9,17 +11,15 @@ use std::{
 use attest::{
     agreement::Agreement, audience::Audience, judgement::TrustState, key::KeyFile, ties::Ties,
 };
-use mirror::{Destination, PushError, diskless, hosting, pages::PagePush, push};
-use protocol::{
-    evidence::Evidence, id::NarHash, key::AttesterKey, name::Name, output::Output, release::Release,
-};
+use mirror::{Destination, diskless, hosting, push};
+use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name, release::Release};
 use store::Store;
 use trust::{
     group::{Chain, Document, PackageSet},
-    results::page::NewPages,
     roster::SELF,
 };
 
+use self::batch::{Batch, FirstPages};
 use crate::machine::{
     Call, Machine, MemberError, Reach, Result,
     error::extra::ExtraError,
@@ -28,8 +28,8 @@ use crate::machine::{
     results::reports::Reports,
 };
 
-/// Maximum size of another member's feed at a builder's home. A forge refuses a whole commit for one
-/// large file.
+/// Maximum size of another member's feed at a builder's home. A forge refuses a whole commit for
+/// one large file.
 const COPIED_BYTES_MAX: usize = 64 << 20;
 
 /// The archives that [`Call::push`] writes. It never writes private ones.
@@ -76,19 +76,13 @@ pub struct Pushed {
     pub releases: Vec<(AttesterKey, Name)>,
 }
 
-/// The pages that lead to all others.
+/// The outcome of completing this machine's own feed before a push.
 #[derive(Default)]
-struct FirstPages {
-    catalogues: BTreeSet<Output>,
-    reports: Vec<Output>,
-}
-
-impl FirstPages {
-    fn write(&self, to: &Destination, store: &Store) -> Result<(), PushError> {
-        let push = PagePush { to, store, unstored: &NewPages::default() };
-        self.catalogues.iter().try_for_each(|first| push.table(*first))?;
-        self.reports.iter().try_for_each(|report| push.report(*report))
-    }
+struct OwnFeeds {
+    /// This machine's keys that have a feed.
+    keys: Vec<AttesterKey>,
+    /// The current key, if it may sign. Keeping it saves a second prompt for the passphrase.
+    unlocked: Option<KeyFile>,
 }
 
 /// Like [`Call::push`], with all options.
@@ -109,7 +103,10 @@ pub fn push(call: &Call, place: &Path, options: PushOptions) -> Result<Pushed> {
 /// Returns the destination of the last `--push`, unless the group has no mirror any more.
 pub fn remembered(machine: &Machine) -> Result<Option<PathBuf>> {
     let Some(place) = Ties::read(machine.home())?.mirror else { return Ok(None) };
-    Ok(machine.group()?.is_none_or(|group| !group.terms().mirrors.is_empty()).then_some(place))
+    if machine.group()?.is_some_and(|group| group.terms().mirrors.is_empty()) {
+        return Ok(None);
+    }
+    Ok(Some(place))
 }
 
 /// Returns a value that changes whenever a push would write something new.
@@ -117,21 +114,21 @@ pub fn revision(machine: &Machine, store: &Store) -> Result<String> {
     let mut feeds = Vec::new();
     for key in store.attesters()? {
         // Each push signs a head, so a new head alone is no change.
-        let proofs = store
+        let evidence = store
             .key_evidence(&key)?
             .iter()
             .filter(|item| !matches!(item, Evidence::Head(_)))
             .count();
-        feeds.push((store.head(&key)?.last(), proofs));
+        feeds.push((store.head(&key)?.last(), evidence));
     }
+
     let version = machine.group()?.map(|group| group.id());
+    let offered = machine.offered()?.len();
     let owed = machine.owed_statements(store)?.len();
-    // The hour keeps the members' votes fresh.
-    Ok(format!(
-        "{version:?} {owed} {feeds:?} {} {}",
-        machine.offered().count(),
-        attest::now() / 3600
-    ))
+
+    // Including the hour causes a push every hour, whose new head keeps the member's votes fresh.
+    let hour = attest::now() / 3600;
+    Ok(format!("{version:?} {owed} {feeds:?} {offered} {hour}"))
 }
 
 pub fn write_page(call: &Call, place: &Path, page: String) -> Result<()> {
@@ -154,10 +151,11 @@ impl Call {
 
     fn write_mirror(&self, place: &Path, options: PushOptions) -> Result<Pushed> {
         let PushOptions { archives, sources, builder, splits } = options;
-        let is_public = || Audience::read(self.machine.home()) == Audience::Everyone;
-        let public_version = self.machine.group()?.filter(|_| is_public());
-        let default = (!self.machine.config()?.network.peers_only).then_some(Archives::Outputs);
-        let archives = archives.or(default).ok_or(MemberError::PeersOnly)?;
+
+        // Asking the mirrors below may bring a version that makes the group private.
+        let public_version = self.machine.public_version()?;
+        let archives = self.machine.archives_or_default(archives)?;
+
         let store = self.machine.store()?;
         let to = Arc::new(self.machine.destination(&store, place)?);
         let group = self.latest_group()?;
@@ -165,59 +163,65 @@ impl Call {
         let builder = builder.map(|key| self.machine.unlock(key)).transpose()?;
         let membership = self.machine.group_file().read()?;
         let chain = membership.as_ref().map(|group| &group.chain);
-        let mut keys =
-            chain.map_or(Ok(BTreeSet::new()), |chain| self.relayed_keys(&store, chain))?;
-        let mut signer = builder.clone();
-        if let Some(key) = builder.as_ref().map(KeyFile::attester) {
+
+        let mut keys = match chain {
+            Some(chain) => self.relayed_keys(&store, chain)?,
+            None => BTreeSet::new(),
+        };
+        let signer = if let Some(key) = builder.as_ref().map(KeyFile::attester) {
             self.machine.sign_as(&store, group.as_ref(), key)?;
             keys.remove(&key);
             self.warn_of_false_entries(&store, &[key])?;
+            builder.clone()
         } else {
-            keys.extend(self.sign_own(&store, &to, &mut signer)?);
-        }
+            let feeds = self.sign_own(&store, &to)?;
+            keys.extend(feeds.keys);
+            feeds.unlocked
+        };
         let trust = self.judgement(&store, Some("local-only".into()))?;
-        // A voter may have signed with earlier keys.
-        let voters = BTreeSet::from_iter(keys.iter().filter_map(|key| trust.voters().name_of(key)));
-        keys.extend(
-            trust.voters().keys().filter(|(_, name)| voters.contains(name)).map(|(key, _)| key),
-        );
+        add_rotated_keys(&mut keys, &trust);
+
         let releases = if builder.is_none() { self.own_releases(&trust)? } else { Vec::new() };
         let nars = self.archives(&store, archives, group.as_ref())?;
-        let pages =
-            self.first_pages(&store, group.as_ref().filter(|_| archives != Archives::None))?;
-        let bytes_max = if builder.is_some() { COPIED_BYTES_MAX } else { usize::MAX };
-        if let Some(chain) = chain.filter(|_| !is_public()) {
+        let pages = match &group {
+            Some(group) if archives != Archives::None => self.first_pages(&store, group)?,
+            _ => FirstPages::default(),
+        };
+
+        if let Some(chain) = chain
+            && !self.machine.is_public()
+        {
             self.machine.check_private_push(chain.current(), public_version.as_ref())?;
         }
-        let member = signer.as_ref().and_then(|key| match builder {
-            Some(_) => trust.voters().name_of(&key.attester()).cloned(),
-            None => group.as_ref()?.member(&own).cloned(),
-        });
-        let news = chain.map_or(Ok(Vec::new()), |chain| self.machine.builder_statements(chain))?;
-        let has_results = group.as_ref().is_some_and(Document::has_results);
-        let home_key = builder.clone();
-        let handles = (to.clone(), store.clone(), self.machine.cache().clone());
-        let write = move || -> Result<Pushed, PushError> {
-            let (to, store, cache) = handles;
-            let mut archives = push::archives_or_parts(&to, &store, &Vec::from_iter(nars), splits)?;
-            if sources.is_some() {
-                archives.extend(mirror::actions::push(&to, &store, splits)?);
-            }
-            pages.write(&to, &store)?;
-            hosting::protect_from_git(&to)?;
-            membership.iter().try_for_each(|membership| push::documents(&to, &membership.chain))?;
-            let signed = builder.map(|key| diskless::sign_with(&to, &store, &key, &news));
-            let (signed, ends) = signed.transpose()?.unwrap_or_default();
-            if has_results {
-                push::feeds_in_segments(&to, &store, &cache, keys, ends)?;
-            } else {
-                push::feeds(&to, &store, keys, ends, bytes_max)?;
-            }
-            Ok(Pushed { archives, signed, group, releases })
-        };
-        let mut pushed = self.block_on_thread(write)??;
 
-        if let Some(key) = home_key {
+        let member = match &builder {
+            Some(key) => trust.voters().name_of(&key.attester()).cloned(),
+            None => group.as_ref().and_then(|group| group.member(&own)).cloned(),
+        };
+        let builder_statements = match chain {
+            Some(chain) => self.machine.builder_statements(chain)?,
+            None => Vec::new(),
+        };
+
+        let batch = Batch {
+            to: to.clone(),
+            store: store.clone(),
+            cache: self.machine.cache().clone(),
+            nars,
+            splits,
+            has_sources: sources.is_some(),
+            pages,
+            chain: membership.map(|membership| membership.chain),
+            builder: builder.clone(),
+            builder_statements,
+            keys,
+            has_results: group.as_ref().is_some_and(Document::has_results),
+        };
+        let written = self.block_on_thread(move || batch.write())??;
+        let mut pushed =
+            Pushed { archives: written.sizes, signed: written.signed, group, releases };
+
+        if let Some(key) = builder {
             self.sign_releases_at_home(&store, &to, &key, &mut pushed)?;
             self.sign_results_at_home(&store, &to, key)?;
         }
@@ -228,14 +232,17 @@ impl Call {
     }
 
     /// Returns the catalogues and the reports of a group. Downloads those that are current.
-    fn first_pages(&self, store: &Arc<Store>, group: Option<&Document>) -> Result<FirstPages> {
+    fn first_pages(&self, store: &Arc<Store>, group: &Document) -> Result<FirstPages> {
         let mut pages = FirstPages::default();
-        let Some(group) = group.filter(|group| group.has_results()) else { return Ok(pages) };
-        let reports = Reports::new(&self.onlooker(group), store)?;
+        if !group.has_results() {
+            return Ok(pages);
+        }
 
+        let reports = Reports::new(&self.onlooker(group), store)?;
         for catalogue in group.terms().packages.iter().filter_map(PackageSet::catalogue) {
             reports.shelf.catalogue(catalogue.page())?;
         }
+
         let sets = self.known_sets()?.into_iter().chain(group.terms().packages.clone());
         pages.catalogues.extend(sets.filter_map(|set| Some(set.catalogue()?.page())));
         pages.reports.extend(reports.signatures.iter().filter_map(|signature| signature.page));
@@ -266,8 +273,8 @@ impl Call {
             .collect())
     }
 
-    /// Signs with a job's key the releases that `publish` has signed with the key of the job's store,
-    /// which nobody knows.
+    /// Signs a job's releases again, with its key file. `publish` has signed them with the key of
+    /// the job's temporary store, which no user knows.
     fn sign_releases_at_home(
         &self,
         store: &Arc<Store>,
@@ -276,8 +283,10 @@ impl Call {
         pushed: &mut Pushed,
     ) -> Result<()> {
         for release in self.published_here(store)? {
-            let (to, store, signer, signed) =
-                (home.clone(), store.clone(), key.clone(), release.clone());
+            let to = home.clone();
+            let store = store.clone();
+            let signer = key.clone();
+            let signed = release.clone();
             let count = self
                 .block_on_thread(move || diskless::sign_release(&to, &store, &signer, signed))??;
 
@@ -288,16 +297,19 @@ impl Call {
                 pushed.releases.push((key.attester(), name));
             }
         }
+
         pushed.releases.dedup();
         Ok(())
     }
 
-    /// Returns the valid releases from [`Call::publish`]. A feed also has other kinds, which have no pin.
+    /// Returns the valid signed releases from [`Call::publish`]. Unlike the other kinds in a feed,
+    /// each has a GC root named `release/NAME@VERSION`.
     fn published_here(&self, store: &Arc<Store>) -> Result<Vec<Release>> {
         let trust = self.judgement(store, Some("local-only".into()))?;
         let own =
             self.machine.releases(&trust, &Name::new(SELF).expect("the name is valid"), None)?;
 
+        // A GC root whose name does not parse was not made by `publish`.
         let pinned = store.pins()?.into_keys().filter_map(|pin| {
             let (name, version) = pin.strip_prefix("release/")?.split_once('@')?;
             own.get(&name.parse().ok()?, Some(&version.parse().ok()?))
@@ -309,14 +321,10 @@ impl Call {
     pub fn push_feeds(&self, store: &Arc<Store>, directory: &Path) -> Result<()> {
         let to = self.machine.destination(store, directory)?;
         self.with_whole_feeds().ask_mirrors(store)?;
+
         let trust = self.judgement(store, None)?;
-        Ok(push::feeds(
-            &to,
-            store,
-            trust.voters().keys().map(|(key, _)| *key),
-            Vec::new(),
-            usize::MAX,
-        )?)
+        let keys = trust.voters().keys().map(|(key, _)| *key);
+        Ok(push::feeds(&to, store, keys, Vec::new(), usize::MAX)?)
     }
 
     fn archives(
@@ -329,21 +337,26 @@ impl Call {
         if kind == Archives::None {
             return Ok(nars);
         }
+
         for set in group.iter().flat_map(|group| &group.terms().packages) {
             self.published_archive(store, set.archive())
                 .map_err(|error| MemberError::Set(error.into()))?;
             nars.insert(set.nar);
         }
-        // Projects may have pinned the earlier sets, so a new mirror needs those too.
+
+        // Projects may have locked the earlier sets, so a new mirror needs those too.
         nars.extend(self.known_sets()?.iter().map(|set| set.nar));
-        nars.extend(self.machine.offered());
+        nars.extend(self.machine.offered()?);
+
         // Users can compare the results of a disputed step only if each side supplies its own.
         for action in store.disputed_actions()? {
             let outputs = store.realisation(&action)?.into_iter().flat_map(|built| built.outputs);
             nars.extend(outputs.map(|(_, output)| output.nar));
         }
+
         let releases = store.pins()?.into_iter().filter(|(name, _)| name.starts_with("release/"));
         nars.extend(releases.flat_map(|(_, nars)| nars));
+
         if kind == Archives::All {
             for built in store.realisations()? {
                 nars.extend(built?.outputs.values().map(|output| output.nar));
@@ -352,50 +365,82 @@ impl Call {
         Ok(nars)
     }
 
-    /// Completes this machine's feed with a new head. Returns its keys that have a feed. Leaves
-    /// the key in `unlocked` if it may sign, so that nobody is asked twice for the passphrase.
-    fn sign_own(
-        &self,
-        store: &Arc<Store>,
-        to: &Destination,
-        unlocked: &mut Option<KeyFile>,
-    ) -> Result<Vec<AttesterKey>> {
+    /// Completes this machine's feed with the statements that it owes, and with a new head.
+    fn sign_own(&self, store: &Arc<Store>, to: &Destination) -> Result<OwnFeeds> {
         let own = self.machine.keys().attesters()?;
-        let Some(key) = self.machine.keys().attester()? else { return Ok(own) };
+        let Some(key) = self.machine.keys().attester()? else {
+            return Ok(OwnFeeds { keys: own, unlocked: None });
+        };
+
         let is_member = self.machine.group()?.is_some_and(|group| group.member(&own).is_some());
         let owes_nothing = !is_member && self.machine.owed_statements(store)?.is_empty();
         if owes_nothing && own.len() == 1 && store.head(&key)?.is_empty() {
-            return Ok(Vec::new());
+            return Ok(OwnFeeds::default());
         }
+
         // The owner of a void key must still be able to publish its revocation.
-        if attest::invalidation_of_next(store, &key)?.is_none() {
-            if self.machine.group()?.is_some_and(|group| group.has_results()) {
-                push::check_own_segments(to, store, key)?;
-            } else {
-                push::check_own(to, store, key)?;
-            }
-            let attester =
-                self.attester(unlocked.insert(self.machine.unlocked_key()?).clone(), Reach::Peers);
-            for body in self.machine.owed_statements(store)? {
-                attester.append(store, body)?;
-            }
-            let signing = store.lock_signing().map_err(store::LookupError::from)?;
-            if let Some(checkpoint) =
-                mirror::index::stored_checkpoint(store, self.machine.cache(), &key)?
-            {
-                attester.append(store, checkpoint)?;
-            }
-            drop(signing);
-            if is_member {
-                self.report_results(store, || Ok(attester.key.clone()))?;
-            }
-            attester.sign_head(store)?;
+        if attest::invalidation_of_next(store, &key)?.is_some() {
+            return Ok(OwnFeeds { keys: own, unlocked: None });
         }
-        Ok(own)
+
+        if self.machine.group()?.is_some_and(|group| group.has_results()) {
+            push::check_own_segments(to, store, key)?;
+        } else {
+            push::check_own(to, store, key)?;
+        }
+
+        let unlocked = self.machine.unlocked_key()?;
+        let attester = self.attester(unlocked.clone(), Reach::Peers);
+        for body in self.machine.owed_statements(store)? {
+            attester.append(store, body)?;
+        }
+
+        let signing = store.lock_signing().map_err(store::LookupError::from)?;
+        if let Some(checkpoint) =
+            mirror::index::stored_checkpoint(store, self.machine.cache(), &key)?
+        {
+            attester.append(store, checkpoint)?;
+        }
+        drop(signing);
+
+        if is_member {
+            self.report_results(store, || Ok(attester.key.clone()))?;
+        }
+        attester.sign_head(store)?;
+        Ok(OwnFeeds { keys: own, unlocked: Some(unlocked) })
+    }
+}
+
+/// Adds all other keys of the voters in `keys`, because a vote may date from before a rotation.
+fn add_rotated_keys(keys: &mut BTreeSet<AttesterKey>, trust: &TrustState) {
+    let voters = BTreeSet::from_iter(keys.iter().filter_map(|key| trust.voters().name_of(key)));
+    for (key, name) in trust.voters().keys() {
+        if voters.contains(name) {
+            keys.insert(*key);
+        }
     }
 }
 
 impl Machine {
+    fn is_public(&self) -> bool {
+        Audience::read(self.home()) == Audience::Everyone
+    }
+
+    /// Returns the last known version of the store's group, unless the group is private.
+    fn public_version(&self) -> Result<Option<Document>> {
+        let Some(group) = self.group()? else { return Ok(None) };
+        if self.is_public() { Ok(Some(group)) } else { Ok(None) }
+    }
+
+    /// Returns the archives to push. A store that serves only its named peers has no default,
+    /// because anyone may read a mirror.
+    fn archives_or_default(&self, chosen: Option<Archives>) -> Result<Archives> {
+        if self.config()?.network.peers_only && chosen.is_none() {
+            return Err(MemberError::PeersOnly.into());
+        }
+        Ok(chosen.unwrap_or(Archives::Outputs))
+    }
+
     /// Fails if the destination may be a mirror from the time when the group was public.
     fn check_private_push(&self, current: &Document, last_public: Option<&Document>) -> Result<()> {
         if !self.has_guarded_mirror(current)? || last_public.is_some_and(|old| old != current) {

@@ -1,4 +1,5 @@
-//! Remembers the proof that a group has split, and the versions that an admin has signed (SPEC §24.2).
+//! Remembers the evidence that a group has split, and the versions that an admin has signed (SPEC
+//! §24.2).
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,7 @@ use crate::machine::{Machine, Result};
 /// The beginning of the name of a record whose split the user has ended.
 const DISMISSED: &str = "dismissed";
 
-/// Returns the file with the proofs of splits.
+/// Returns the file with the evidence of each split: one version from each branch.
 pub fn proofs(machine: &Machine) -> Records {
     Records(machine.home().join("splits.json"))
 }
@@ -28,6 +29,7 @@ pub fn find(machine: &Machine) -> Result<Option<[Document; 2]>> {
     else {
         return Ok(None);
     };
+
     let [one, other] = texts.map(|text| Document::parse(text.as_bytes()));
     Ok(Some([one?, other?]))
 }
@@ -39,22 +41,31 @@ pub(super) fn dismissed(machine: &Machine) -> Result<Vec<Document>> {
     all.values().flatten().map(|text| Ok(Document::parse(text.as_bytes())?)).collect()
 }
 
+/// Fails if the store's group has split.
 pub(super) fn check(machine: &Machine) -> Result<()> {
-    find(machine)?.map_or(Ok(()), |[one, other]| {
-        Err(GroupError::Fork(one.terms().number.min(other.terms().number)).into())
-    })
+    match find(machine)? {
+        Some(tips) => Err(fork(&tips).into()),
+        None => Ok(()),
+    }
+}
+
+/// Returns the error for a split whose branches end with these versions.
+pub(super) fn fork([one, other]: &[Document; 2]) -> GroupError {
+    GroupError::Fork(one.terms().number.min(other.terms().number))
 }
 
 pub(super) fn remember(machine: &Machine, both: [Document; 2]) -> Result<()> {
     let group = both[0].first().to_string();
-    Ok(proofs(machine)
-        .change(|all| _ = all.insert(group, both.map(|version| version.to_string())))?)
+    proofs(machine).change(|all| all.insert(group, both.map(|version| version.to_string())))?;
+    Ok(())
 }
 
-/// Ends the split of a group. With `is_choice`, members on the other branch do not bring it back.
+/// Ends the split of a group. If the user has chosen a branch (`is_choice`), the evidence is kept
+/// as dismissed, so that members on the other branch do not bring the split back.
 pub(super) fn end(machine: &Machine, group: GroupId, is_choice: bool) -> Result<()> {
     Ok(proofs(machine).change::<[String; 2], _>(|all| {
-        if let Some(both) = all.remove(&group.to_string()).filter(|_| is_choice) {
+        let removed = all.remove(&group.to_string());
+        if is_choice && let Some(both) = removed {
             all.insert(format!("{DISMISSED} {}", all.len()), both);
         }
     })?)
@@ -67,17 +78,18 @@ pub fn has_signed_rival(machine: &Machine, draft: &Document) -> Result<bool> {
     Ok(rivals.into_iter().flatten().any(|rival| rival != draft.id()))
 }
 
-/// Returns `true` if this store has signed the last version of `own`, and no later one of `branch`.
+/// Returns `true` if this store has signed `own`, and no later version of `branch`.
 pub(super) fn has_chosen_against(
     machine: &Machine,
     own: &Document,
     branch: &Chain,
 ) -> Result<bool> {
     let all = signed(machine).read::<BTreeSet<GroupId>>()?;
-    let is_signed = |version: &Document| all.values().any(|ids| ids.contains(&version.id()));
+    let signed_ids = BTreeSet::from_iter(all.into_values().flatten());
+
     let mut later =
         branch.versions().iter().filter(|other| other.terms().number > own.terms().number);
-    Ok(is_signed(own) && !later.any(is_signed))
+    Ok(signed_ids.contains(&own.id()) && !later.any(|version| signed_ids.contains(&version.id())))
 }
 
 pub(super) fn has_signed_successor(machine: &Machine, version: &Document) -> Result<bool> {
@@ -86,7 +98,8 @@ pub(super) fn has_signed_successor(machine: &Machine, version: &Document) -> Res
 
 pub(super) fn remember_signature(machine: &Machine, draft: &Document) -> Result<()> {
     let Some(previous) = draft.terms().previous else { return Ok(()) };
-    Ok(signed(machine).change::<BTreeSet<_>, _>(|all| {
-        _ = all.entry(previous.to_string()).or_default().insert(draft.id())
-    })?)
+    signed(machine).change::<BTreeSet<_>, _>(|all| {
+        all.entry(previous.to_string()).or_default().insert(draft.id())
+    })?;
+    Ok(())
 }

@@ -12,25 +12,29 @@ use crate::machine::{Call, Changes, Error, Result, error::extra::ExtraError};
 impl Call {
     /// Returns `true` if `key` is an admin. Fails if it cannot pass that role on by itself now.
     pub fn must_pass_role(&self, key: AttesterKey) -> Result<bool> {
-        let is_admin = |group: &Document| group.terms().admins.contains(&key);
-        let was_admin = self.machine.group()?.is_some_and(|group| is_admin(&group));
+        let was_admin = self.machine.group()?.is_some_and(|group| is_admin(&group, key));
         let latest = match self.latest_group() {
-            // A fault of the group, such as a split, must not keep an ordinary member from rotating.
+            // A fault of the group, such as a split, must not keep an ordinary member from
+            // rotating.
             Err(Error::Group(_)) if !was_admin => None,
             latest => latest?,
         };
-        let Some(group) = latest.filter(is_admin) else { return Ok(false) };
+        let Some(group) = latest.filter(|group| is_admin(group, key)) else { return Ok(false) };
 
         if group.terms().threshold > 1 {
             return Err(ExtraError::RotatesAdmin(key).into());
         }
-        // The draft of an interrupted rotation has never left this machine.
+
+        // Signing a second successor could split the group. The draft of an interrupted rotation is
+        // harmless, because it has never left this machine.
         if self.machine.keys().successor()?.is_none()
             && rival_versions::has_signed_successor(&self.machine, &group)?
         {
             return Err(ExtraError::RotatesBesideDraft.into());
         }
-        self.check_caught_up(&group).map(|()| true)
+
+        self.check_caught_up(&group)?;
+        Ok(true)
     }
 
     /// Signs and adopts the version in which `new` replaces `old` among the admins.
@@ -40,6 +44,7 @@ impl Call {
             remove: vec![old.attester().to_string()],
             ..Changes::default()
         })?;
+
         rival_versions::remember_signature(&self.machine, &draft)?;
         for key in [old, new] {
             let key = self.machine.unlock(key)?;
@@ -49,4 +54,8 @@ impl Call {
         self.join(self.plan_join(draft.clone(), None)?.without_agreeing())?;
         Ok(draft)
     }
+}
+
+fn is_admin(group: &Document, key: AttesterKey) -> bool {
+    group.terms().admins.contains(&key)
 }

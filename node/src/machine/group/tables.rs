@@ -1,5 +1,5 @@
-//! Takes the state of the group's packages from the members' tables, so that a node need not evaluate
-//! them. `survey.rs` evaluates those that the tables leave open.
+//! Takes the state of the group's packages from the members' tables, so that a node need not
+//! evaluate them. `survey.rs` evaluates those that the tables leave open.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,6 +8,7 @@ use std::{
 
 use protocol::{id::NarHash, key::AttesterKey, output::Output};
 use store::Store;
+use tracing::debug;
 use trust::{
     group::{Document, PackageSet, catalogue::Offer},
     policy::Policy,
@@ -25,11 +26,12 @@ use crate::machine::{
     results::{
         catalogues::{self, Offers},
         reports::Reports,
+        shelf::Shelf,
     },
 };
 
-/// The things that the tables say about one attribute.
-pub(super) enum Signed {
+/// The state of one attribute, as far as the tables tell.
+pub(super) enum Finding {
     Known(Package),
     /// There is nothing to keep until further entries arrive.
     Absent,
@@ -68,8 +70,10 @@ impl Tables {
         earlier: Memory,
     ) -> Result<Self> {
         let mut reports = Reports::new(&call.within_store().onlooker(group), store)?;
-        // The archives must still be there when the members return from a long holiday.
+        // Stale votes count here, so that the archives are still there when the members return from
+        // a long holiday.
         reports.trust = reports.trust.map_policy(Policy::ageless);
+
         let own = call.machine.keys().attesters()?;
         Ok(Self {
             reports,
@@ -84,18 +88,22 @@ impl Tables {
         let shelf = &self.reports.shelf;
         let known =
             self.earlier.catalogues.remove(&first).filter(|known| known.is_intact(&shelf.store));
-        let read =
-            || known.unwrap_or_else(|| Parsed::new(table::read(&|pages| shelf.load(pages), first)));
-        self.memory.catalogues.entry(first).or_insert_with(read).clone()
+        self.memory
+            .catalogues
+            .entry(first)
+            .or_insert_with(|| known.unwrap_or_else(|| Parsed::read(shelf, first)))
+            .clone()
     }
 
     fn table(&mut self, first: Output) -> Arc<Parsed<Entry>> {
         let shelf = &self.reports.shelf;
         let known =
             self.earlier.tables.remove(&first).filter(|known| known.is_intact(&shelf.store));
-        let read =
-            || known.unwrap_or_else(|| Parsed::new(table::read(&|pages| shelf.load(pages), first)));
-        self.memory.tables.entry(first).or_insert_with(read).clone()
+        self.memory
+            .tables
+            .entry(first)
+            .or_insert_with(|| known.unwrap_or_else(|| Parsed::read(shelf, first)))
+            .clone()
     }
 
     /// Returns the pages of the members' reports.
@@ -116,13 +124,16 @@ impl Tables {
             let named = table.entries.iter().filter(|(name, _)| offers.contains_key(*name));
             pages.extend(named.map(|(_, entry)| entry.details));
         }
+
         pages.retain(|page| page.size <= BYTES_MAX);
         pages
     }
 
+    /// Returns each member's entry for a name.
     fn supports(&mut self, set: &NarHash, name: &str) -> Vec<Support> {
         let firsts = Vec::from_iter(self.reports.tables(set).map(|table| table.first));
         let parsed = Vec::from_iter(firsts.into_iter().map(|first| self.table(first)));
+
         let tables = self.reports.tables(set).zip(parsed);
         let support = tables.filter_map(|(table, parsed)| {
             Some(Support::new(table.key, table.report, parsed.entries.get(name)?.clone()))
@@ -130,12 +141,14 @@ impl Tables {
         support.collect()
     }
 
-    /// Returns `true` if a report that `is_wanted` has an entry in an attribute, for any set.
+    /// Returns `true` if a key that `is_wanted` has signed an entry for an attribute or for a
+    /// package inside it, in any set.
     fn has_entry(&mut self, attribute: &str, is_wanted: impl Fn(&AttesterKey) -> bool) -> bool {
         let signatures =
             self.reports.signatures.iter().filter(|signature| is_wanted(&signature.key));
         let reports = signatures.filter_map(|signature| signature.report.as_ref());
         let firsts = Vec::from_iter(reports.flat_map(|report| report.tables.values().copied()));
+
         firsts
             .into_iter()
             .any(|first| catalogues::within(&self.table(first).entries, attribute).next().is_some())
@@ -147,13 +160,13 @@ impl Tables {
         set: &PackageSet,
         attribute: &str,
         offer: &Offer,
-    ) -> Result<Signed> {
+    ) -> Result<Finding> {
         let supports = self.supports(&set.nar, attribute);
         let is_voted = supports.iter().any(|support| self.is_own(support));
 
         let doubt = match self.reports.accept(&set.nar, attribute.into(), offer, supports)? {
             Ok(accepted) => {
-                return Ok(Signed::Known(Package {
+                return Ok(Finding::Known(Package {
                     is_accepted: true,
                     is_voted,
                     ..package(attribute, &accepted.details)
@@ -165,54 +178,54 @@ impl Tables {
         // An unavailable report may have entries too.
         let is_withheld =
             self.reports.signatures.iter().any(|signature| signature.report.is_none());
-        // A seed can wait for the missing entries. A member must keep what it has built meanwhile.
+        // A seed node can wait for the missing entries. A member must keep what it has built
+        // meanwhile.
         let can_wait = doubt == Doubt::Quorum && offer.is_package && !self.is_member;
-        Ok(if is_withheld || !can_wait && self.has_entry(attribute, |_| true) {
-            Signed::Open
-        } else {
-            Signed::Absent
-        })
+        if is_withheld || (!can_wait && self.has_entry(attribute, |_| true)) {
+            return Ok(Finding::Open);
+        }
+        Ok(Finding::Absent)
     }
 
     /// Returns a package for which this member has an entry.
-    pub(super) fn own_package(&mut self, set: &PackageSet, attribute: &str) -> Signed {
-        let Some(catalogue) = set.catalogue() else { return Signed::Open };
+    pub(super) fn own_package(&mut self, set: &PackageSet, attribute: &str) -> Result<Finding> {
+        let Some(catalogue) = set.catalogue() else { return Ok(Finding::Open) };
         let own =
             self.supports(&set.nar, attribute).into_iter().find(|support| self.is_own(support));
 
-        if let Some(details) = own.and_then(|own| self.reports.details(own.entry.details).ok()) {
-            let offer = self
-                .catalogue(catalogue.page())
-                .entries
-                .get(attribute)
-                .cloned()
-                .unwrap_or_default();
+        // If the page with the entry's details is lost, the package is evaluated instead.
+        if let Some(own) = own
+            && let Ok(details) = self.reports.details(own.entry.details)
+        {
+            let catalogue = self.catalogue(catalogue.page());
+            let offer = catalogue.entries.get(attribute).cloned().unwrap_or_default();
             let is_accepted =
-                matches!(self.accepted_package(set, attribute, &offer), Ok(Signed::Known(_)));
-            return Signed::Known(Package {
+                matches!(self.accepted_package(set, attribute, &offer)?, Finding::Known(_));
+            return Ok(Finding::Known(Package {
                 is_voted: true,
                 is_accepted,
                 ..package(attribute, &details)
-            });
+            }));
         }
 
-        // Most packages of a new set are unchanged, and users should not wait for those while others are
-        // built. A member without a report may have built everything under an earlier format.
+        // Two kinds of package may be finished without an entry, and are evaluated so that users
+        // need not wait for them. One has an entry for another set, and is probably unchanged. The
+        // other was built before the group had reports.
         let keys = self.own.clone();
         let has_report = self
             .reports
             .signatures
             .iter()
             .any(|signature| keys.contains(&signature.key) && signature.report.is_some());
-        if !has_report && self.has_votes() || self.has_entry(attribute, |key| keys.contains(key)) {
-            Signed::Open
-        } else {
-            Signed::Absent
+        let predates_reports = !has_report && self.has_builds()?;
+        if predates_reports || self.has_entry(attribute, |key| keys.contains(key)) {
+            return Ok(Finding::Open);
         }
+        Ok(Finding::Absent)
     }
 
-    fn has_votes(&self) -> bool {
-        self.reports.shelf.store.realisations().is_ok_and(|mut built| built.next().is_some())
+    fn has_builds(&self) -> Result<bool> {
+        Ok(self.reports.shelf.store.realisations()?.next().is_some())
     }
 
     fn is_own(&self, support: &Support) -> bool {
@@ -221,14 +234,23 @@ impl Tables {
 }
 
 impl<T: serde::de::DeserializeOwned> Parsed<T> {
-    fn new(table::Contents { entries, pages, gap }: table::Contents) -> Arc<Self> {
-        let entries = entries
-            .into_iter()
-            .filter_map(|(name, value)| Some((name, serde_json::from_value(value).ok()?)));
-        Arc::new(Self { entries: entries.collect(), pages, is_whole: gap.is_none() })
+    fn read(shelf: &Shelf, first: Output) -> Arc<Self> {
+        let contents = table::read(&|pages| shelf.load(pages), first);
+
+        let mut entries = BTreeMap::new();
+        for (name, value) in contents.entries {
+            match serde_json::from_value(value) {
+                Ok(entry) => {
+                    entries.insert(name, entry);
+                }
+                // Other people write these pages, and one bad entry must not hide the rest.
+                Err(error) => debug!(name, %error, "skipping a malformed entry"),
+            }
+        }
+        Arc::new(Self { entries, pages: contents.pages, is_whole: contents.gap.is_none() })
     }
 
-    /// Reading the pages again brings a lost one back from the cache.
+    /// Returns `false` if the pages must be read again, which restores a lost one from the cache.
     fn is_intact(&self, store: &Store) -> bool {
         self.is_whole && self.pages.iter().all(|page| store.contains(&page.nar))
     }

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use eval::{Evaluation, Mode};
 use tokio::time::Instant;
+use tracing::debug;
 use trust::group::{Document, PackageSet};
 
 use crate::{
@@ -47,15 +48,18 @@ pub fn tell(call: &Call, old: Option<&Document>, new: &Document) -> Result<()> {
 
 /// Sends a notice if the last known version of the store's group has a waiting set.
 pub fn tell_waiting(call: &Call) -> Result<()> {
-    call.machine.group()?.map_or(Ok(()), |group| tell(call, None, &group))
+    let Some(group) = call.machine.group()? else { return Ok(()) };
+    tell(call, None, &group)
 }
 
 /// Returns the set that users do not take yet.
 pub(crate) fn waiting_set(group: &Document) -> Option<&PackageSet> {
-    Some(group.packages(u64::MAX)).filter(|last| last.nar != group.packages(attest::now()).nar)
+    let last = group.packages(u64::MAX);
+    if last.nar == group.packages(attest::now()).nar { None } else { Some(last) }
 }
 
 impl Call {
+    /// Returns a call that gives up after [`DOWNLOAD_TIMEOUT`].
     fn hurried(&self) -> Self {
         let end = Instant::now() + DOWNLOAD_TIMEOUT;
         self.with(|request| {
@@ -72,11 +76,14 @@ impl Call {
         let now = attest::now();
         let used = new.packages(now);
         let mut updates = Vec::new();
+
         if let Some(before) = old.map(|old| old.packages(now)).filter(|set| set.nar != used.nar) {
             updates.push(self.set_update(before, used, depth)?);
         }
-        let is_news = |set: &&PackageSet| old.is_none_or(|old| !old.terms().packages.contains(set));
-        if let Some(waiting) = waiting_set(new).filter(is_news) {
+
+        if let Some(waiting) = waiting_set(new)
+            && old.is_none_or(|old| !old.terms().packages.contains(waiting))
+        {
             let update = self.set_update(used, waiting, depth)?;
             updates.push(SetUpdate { waits_until: Some(waiting.from), ..update });
         }
@@ -91,6 +98,7 @@ impl Call {
             sources: None,
             fault: None,
         };
+
         update.fault = match self.compare_sets(old, new, depth, &mut update) {
             Ok(()) => None,
             Err(Error::Interrupted) => return Err(Error::Interrupted),
@@ -104,6 +112,7 @@ impl Call {
         Ok(update)
     }
 
+    /// Fills in `update`. After an error, it keeps the parts that were already compared.
     fn compare_sets(
         &self,
         old: &PackageSet,
@@ -123,6 +132,7 @@ impl Call {
         if depth == Depth::Sources {
             update.sources = Some(compare_sources(&before, &after)?);
         }
+
         let (before, after) = (before.join(PROJECT), after.join(PROJECT));
         let reader = self.with(|request| request.deadline = None);
         let compares_builds =
@@ -147,44 +157,61 @@ impl Call {
         let project = Project::at(self.project_path(&Project::at(root), false)?);
         let reader = self.unattended().within_store();
         let (_, list) = reader.evaluate(&project, None, Mode::List)?;
+        // The versions in the list are only a shortcut. Without them, the index is read.
         let mut listed: BTreeMap<String, String> =
             serde_json::from_str(&list.json.unwrap_or_default()).unwrap_or_default();
+
         let is_complete = attributes.iter().all(|attribute| listed.contains_key(attribute));
         let mut index = if is_complete { BTreeMap::new() } else { reader.index(&project)? };
         let kinds = BTreeMap::from_iter(
             list.attributes.iter().map(|field| (field.path.as_str(), &field.kind)),
         );
-        let evaluated = |attribute: &str| {
-            // The list has the version of every derivation in it that has one.
-            if kinds.get(attribute).is_some_and(|kind| *kind != "output") {
-                return None;
-            }
-            reader.version(&project, attribute).or_else(|| {
-                let evaluation = reader.partial_evaluation(root, attribute)?;
-                let package = single_root(&evaluation, attribute).ok();
-                package.filter(|_| !evaluation.is_incomplete)?.version.clone()
-            })
-        };
-        let version = |attribute: &String| {
-            let found = listed
+
+        let mut versions = Versions::new();
+        for attribute in attributes {
+            let mut version = listed
                 .remove(attribute)
-                .or_else(|| index.remove(attribute.trim_matches('"'))?.version)
-                .or_else(|| evaluated(attribute));
-            (attribute.clone(), found)
-        };
-        Ok(attributes.iter().map(version).collect())
+                .or_else(|| index.remove(attribute.trim_matches('"'))?.version);
+
+            // The list already has the versions of its derivations, so an evaluation helps only for
+            // a single output, or for an attribute that the list omits.
+            let may_have_version =
+                kinds.get(attribute.as_str()).is_none_or(|kind| *kind == "output");
+            if version.is_none() && may_have_version {
+                version = reader
+                    .version(&project, attribute)
+                    .or_else(|| reader.derivation_version(root, attribute));
+            }
+            versions.insert(attribute.clone(), version);
+        }
+        Ok(versions)
+    }
+
+    /// Returns `None` unless an attribute evaluates to exactly one derivation, which has a version.
+    fn derivation_version(&self, root: &Path, attribute: &str) -> Option<String> {
+        let evaluation = self.partial_evaluation(root, attribute)?;
+        if evaluation.is_incomplete {
+            return None;
+        }
+        single_root(&evaluation, attribute).ok()?.version.clone()
     }
 
     /// Evaluates a package as far as that is possible without builds.
     fn partial_evaluation(&self, root: &Path, attribute: &str) -> Option<Evaluation> {
         let reader = self.unattended().within_store();
         match reader.evaluate(&Project::at(root), Some(attribute), Mode::Build) {
+            Ok((_, evaluation)) => Some(evaluation),
             Err(Error::Project(ProjectError::NotFetched(needed))) => Some(*needed),
-            evaluated => evaluated.ok().map(|(_, evaluation)| evaluation),
+            // One broken package must not hide the changes of the others.
+            Err(error) => {
+                debug!(attribute, %error, "cannot evaluate a package for a comparison");
+                None
+            }
         }
     }
 
-    /// Returns `true` if two sets are known to build a package differently, or to give it other access.
+    /// Returns `true` if two sets are known to build a package differently, or to give it other
+    /// access.
     fn is_other_build(&self, before: &Path, after: &Path, attribute: &str) -> bool {
         let [old, new] = [before, after].map(|root| self.partial_evaluation(root, attribute));
         let Some((old, new)) = old.zip(new) else { return false };

@@ -14,12 +14,12 @@ use store::stock::Role;
 pub(super) enum Age {
     Current,
     Waiting,
-    /// One of the last few sets, which projects are likely to have pinned.
+    /// One of the last few sets, which projects are likely to have locked.
     Recent,
     Old,
 }
 
-pub(super) struct Set {
+pub(crate) struct Set {
     pub(super) archive: Output,
     pub(super) age: Age,
     /// An old set has only the packages that users may still get.
@@ -30,7 +30,7 @@ pub(super) struct Set {
 
 /// One attribute of a set, with the archives whose hashes are known so far.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Package {
+pub(crate) struct Package {
     pub(super) attribute: String,
     pub(super) outputs: Vec<Output>,
     pub(super) sources: Vec<Output>,
@@ -43,9 +43,10 @@ pub(super) struct Package {
 }
 
 /// An archive in the store.
-pub(super) struct Stored {
+pub(crate) struct Stored {
     pub(super) archive: Output,
-    /// `None` if the archive must stay, for example because it is its owner's, or of unknown origin.
+    /// `None` if the archive must stay, for example because the store's owner has built it for
+    /// themselves.
     pub(super) role: Option<Role>,
 }
 
@@ -114,19 +115,21 @@ pub(super) fn for_users(sets: &[Set]) -> Vec<Output> {
     archives
 }
 
+/// Decides what to build, download and evict, by handing out the room in order of importance.
+///
 /// `sets` begins with the current set, and `stored` with the newest archive. An `unavailable`
-/// archive leaves its room to others.
+/// archive cannot be downloaded now, so no room is reserved for it.
 pub(super) fn plan(
     sets: &[Set],
     stored: &[Stored],
     unavailable: &BTreeSet<NarHash>,
     mut limits: Limits,
 ) -> Plan {
-    let roles = BTreeMap::from_iter(stored.iter().map(|one| (one.archive.nar, one.role)));
+    let roles = BTreeMap::from_iter(stored.iter().map(|entry| (entry.archive.nar, entry.role)));
     let mut plan =
         Plan { build: unfinished(sets, |nar| roles.contains_key(nar)), ..Plan::default() };
 
-    // The pages lead to everything else, and a member checks them even if it seeds nothing.
+    // The pages lead to everything else, and a member checks them even if it is no seed node.
     let pages = Vec::from_iter(sets.iter().flat_map(|set| set.pages.iter().copied()));
     let page_nars = BTreeSet::from_iter(pages.iter().map(|page| page.nar));
     let mut needed = [pages, for_users(sets)].concat();
@@ -135,7 +138,7 @@ pub(super) fn plan(
     }
     let needed_nars = BTreeSet::from_iter(needed.iter().map(|archive| archive.nar));
 
-    // These archives stay, even beyond the limits.
+    // Sources, needed archives and the owner's archives stay, even beyond the limits.
     let mut decided = BTreeSet::new();
     for Stored { archive, role } in stored {
         let is_served = *role == Some(Role::Source) || needed_nars.contains(&archive.nar);
@@ -151,30 +154,46 @@ pub(super) fn plan(
         if !decided.insert(nar) {
             continue;
         }
+
+        // The headroom is set aside once, when the first optional archive comes up.
         if !needed_nars.contains(&nar) {
             limits.bytes = limits.bytes.saturating_sub(std::mem::take(&mut limits.headroom));
         }
 
-        let role = roles.get(&nar).copied();
-        let is_served = role != Some(Some(Role::Step));
-        match role {
-            Some(_) if limits.has_room(size, is_served) => limits.take(size, is_served),
-            Some(_) => {
-                plan.evict.push(nar);
-                // A less important archive must not stay only because it is smaller.
-                if size > limits.bytes {
-                    limits.bytes = 0;
-                }
-            }
-            None if !limits.seeds && !page_nars.contains(&nar) || unavailable.contains(&nar) => {}
-            None if limits.has_room(size, is_served) => {
-                limits.take(size, is_served);
-                plan.download.push(archive);
-            }
-            None => plan.lacks_room |= needed_nars.contains(&nar),
+        if let Some(role) = roles.get(&nar) {
+            plan.keep_or_evict(archive, *role, &mut limits);
+            continue;
+        }
+
+        let is_wanted = limits.seeds || page_nars.contains(&nar);
+        if !is_wanted || unavailable.contains(&nar) {
+            continue;
+        }
+        if limits.has_room(size, true) {
+            limits.take(size, true);
+            plan.download.push(archive);
+        } else if needed_nars.contains(&nar) {
+            plan.lacks_room = true;
         }
     }
     plan
+}
+
+impl Plan {
+    /// Gives a stored archive its room, or evicts it if too little is left.
+    fn keep_or_evict(&mut self, archive: Output, role: Option<Role>, limits: &mut Limits) {
+        let is_served = role != Some(Role::Step);
+        if limits.has_room(archive.size, is_served) {
+            limits.take(archive.size, is_served);
+            return;
+        }
+
+        self.evict.push(archive.nar);
+        // A less important archive must not stay only because it is smaller.
+        if archive.size > limits.bytes {
+            limits.bytes = 0;
+        }
+    }
 }
 
 /// Returns the attributes that a member must build, by their set.
@@ -186,12 +205,12 @@ fn unfinished(
     for set in sets {
         for package in &set.packages {
             let is_unfinished = if set.age.is_live() {
-                !package.is_voted || package.archives().any(|one| !is_stored(&one.nar))
+                !package.is_voted || package.archives().any(|archive| !is_stored(&archive.nar))
             } else {
                 // An earlier version needs no further votes, so only its builders replace a loss.
                 package.stands_in
                     && package.is_voted
-                    && package.outputs.iter().any(|one| !is_stored(&one.nar))
+                    && package.outputs.iter().any(|output| !is_stored(&output.nar))
             };
             if is_unfinished {
                 attributes.entry(set.archive.nar).or_default().insert(package.attribute.clone());
@@ -203,15 +222,13 @@ fn unfinished(
 
 /// Returns the archives that are kept while there is room, with the most important first.
 fn optional(sets: &[Set], stored: &[Stored]) -> Vec<Output> {
-    let with_role =
-        |role| stored.iter().filter(move |one| one.role == Some(role)).map(|one| one.archive);
     let mut archives = Vec::new();
 
     for set in sets.iter().filter(|set| set.age == Age::Recent) {
         archives.push(set.archive);
         archives.extend(set.packages.iter().flat_map(|package| &package.outputs));
     }
-    archives.extend(with_role(Role::Output));
+    archives.extend(with_role(stored, Role::Output));
 
     // A step that many packages use, such as a C library, would be built again at once.
     let mut uses = BTreeMap::<NarHash, usize>::new();
@@ -219,16 +236,21 @@ fn optional(sets: &[Set], stored: &[Stored]) -> Vec<Output> {
     for step in live.flat_map(|package| &package.steps) {
         *uses.entry(*step).or_default() += 1;
     }
-    let mut steps = Vec::from_iter(with_role(Role::Step));
+
+    let mut steps = Vec::from_iter(with_role(stored, Role::Step));
     steps.sort_by_key(|step| Reverse(uses.get(&step.nar)));
     archives.extend(steps);
 
-    // A new server also gets the old sets, from which their pins can be built.
+    // A new server also gets the old sets, so that projects which have locked them can still build.
     for set in sets {
         archives.push(set.archive);
         archives.extend(set.packages.iter().flat_map(|package| &package.sources));
     }
     archives
+}
+
+fn with_role(stored: &[Stored], role: Role) -> impl Iterator<Item = Output> {
+    stored.iter().filter(move |entry| entry.role == Some(role)).map(|entry| entry.archive)
 }
 
 #[cfg(test)]
@@ -244,15 +266,18 @@ mod tests {
         nars.into_iter().map(|nar| char::from(nar.as_bytes()[0])).collect()
     }
 
-    /// The sets `C`, `R` and `O` have the outputs `c`, `r` and `o`. `C` also has the source `S` and
-    /// the step `1`.
-    fn sets() -> Vec<Set> {
-        let package = |output| Package {
+    fn package(output: char) -> Package {
+        Package {
             attribute: "tool".into(),
             outputs: vec![archive(output)],
             is_voted: true,
             ..Package::default()
-        };
+        }
+    }
+
+    /// The sets `C`, `R` and `O` have the outputs `c`, `r` and `o`. `C` also has the source `S` and
+    /// the step `1`.
+    fn sets() -> Vec<Set> {
         let current =
             Package { sources: vec![archive('S')], steps: vec![archive('1').nar], ..package('c') };
         vec![
@@ -277,14 +302,17 @@ mod tests {
         ]
     }
 
-    /// `?` is the owner's.
-    fn stored(names: &str) -> Vec<Stored> {
-        let role = |name| match name {
+    /// Returns the role that a name stands for. `?` is an archive of the store's owner.
+    fn role(name: char) -> Option<Role> {
+        match name {
             'A'..='Z' => Some(Role::Source),
             'a'..='z' => Some(Role::Output),
             '0'..='9' => Some(Role::Step),
             _ => None,
-        };
+        }
+    }
+
+    fn stored(names: &str) -> Vec<Stored> {
         names.chars().map(|name| Stored { archive: archive(name), role: role(name) }).collect()
     }
 

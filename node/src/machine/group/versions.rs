@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use attest::{agreement::Agreement, group::Membership};
 use mirror::{Address, Link, Problem};
+use tracing::debug;
 use trust::group::{Acknowledgement, Chain, Document};
 
+use super::membership::parse_mirror;
 use crate::machine::{Call, Error, MemberError, Result};
 
 /// Maximum number of versions that one search downloads.
@@ -15,6 +17,17 @@ pub(super) const DOWNLOADS_MAX: usize = 1000;
 pub(super) fn previous(version: &Document) -> Option<Acknowledgement> {
     let terms = version.terms();
     terms.previous.map(|id| Acknowledgement { number: terms.number - 1, id })
+}
+
+/// Parses the files that peers have sent. Any peer can send one, so a malformed file is skipped.
+pub(super) fn parse_offers(files: &[String]) -> impl Iterator<Item = Document> {
+    files.iter().filter_map(|file| {
+        let offer = Document::parse(file.as_bytes()).ok();
+        if offer.is_none() {
+            debug!("a peer has sent a malformed version of a group");
+        }
+        offer
+    })
 }
 
 /// The mirrors of the call's last round of requests, and the peers of its node.
@@ -30,10 +43,11 @@ impl<'c> Sources<'c> {
         let urls = group
             .iter()
             .flat_map(|group| group.address.iter().chain(&group.chain.current().terms().mirrors));
-        let mut mirrors =
-            Vec::from_iter(BTreeSet::from_iter(urls).into_iter().flat_map(|url| url.parse()));
+        let mut mirrors = Vec::from_iter(
+            BTreeSet::from_iter(urls).into_iter().filter_map(|url| parse_mirror(url)),
+        );
 
-        // A mirror that is down would be tried again and again.
+        // A mirror that is down is left out, or each version would wait for its timeout.
         let faults = call.last_contact().and_then(|contact| contact.faults());
         for fault in faults.iter().flatten() {
             if let Problem::Silent(_) = fault.problem {
@@ -43,6 +57,7 @@ impl<'c> Sources<'c> {
         Ok(Self { call, mirrors })
     }
 
+    /// Returns `None` if no source supplies the version.
     pub(super) fn get(&mut self, version: Acknowledgement) -> Result<Option<Document>> {
         for (index, address) in self.mirrors.clone().into_iter().enumerate() {
             let Some(client) = self.call.mirrors() else { break };
@@ -51,15 +66,20 @@ impl<'c> Sources<'c> {
                 self.mirrors.swap(0, index);
                 return Ok(Some(document));
             }
+            // A mirror need not have every version, for example one from another branch.
+            debug!(version.number, "a mirror has not supplied a version");
         }
+
         if self.call.is_offline() {
             return Ok(None);
         }
 
         let files =
             self.call.block_on(self.call.machine.handle().versions(version.number, None))?;
-        let offers = files.iter().flat_map(|file| Document::parse(file.as_bytes()));
-        // The hash does not cover the signatures, so a peer can leave them out.
+        let offers = parse_offers(&files);
+
+        // The hash does not cover the signatures, so a peer can leave some out. The most complete
+        // copy wins.
         let copies = offers.filter(|offer| offer.acknowledgement() == version);
         Ok(copies.max_by_key(|copy| {
             (copy.check_adoption(None, u64::MAX).is_ok(), copy.to_string().len())
@@ -68,8 +88,8 @@ impl<'c> Sources<'c> {
 }
 
 impl Call {
-    /// Gets the versions from before the store has joined, with which its node can bring any user up
-    /// to date. Returns `false` if some are still missing.
+    /// Gets the versions from before the store has joined, with which its node can bring any user
+    /// up to date. Returns `false` if some are still missing.
     pub(super) fn complete_history(&self) -> Result<bool> {
         let Some(group) = self.machine.group_file().read()? else { return Ok(true) };
         let mut sources = Sources::new(self)?;
@@ -83,6 +103,7 @@ impl Call {
         {
             later.push(std::mem::replace(&mut oldest, found));
         }
+
         let is_complete = previous(&oldest).is_none();
         if later.is_empty() {
             return Ok(is_complete);
@@ -91,6 +112,7 @@ impl Call {
         self.machine.group_file().change(|stored| {
             let stored = stored.ok_or(MemberError::NoGroup)?;
             Agreement::keep(self.machine.home(), &stored.chain)?;
+
             let rest = later.into_iter().rev().chain(stored.chain.versions().iter().cloned());
             Ok::<_, Error>(Membership {
                 chain: Chain::from_versions(oldest, rest, u64::MAX)?,

@@ -4,16 +4,19 @@ use std::sync::Arc;
 
 use store::Store;
 
-use super::{Contact, MirrorNews, Timeouts, lock};
+use super::{Contact, Timeouts, lock, mirrors::MirrorNews};
 use crate::machine::{
-    Call, LocalNode, Reach, Result, group::rival_versions, results::briefings::Coverage,
+    Call, LocalNode, Reach, Result,
+    group::{membership::link_address, rival_versions},
+    results::briefings::Coverage,
 };
 
 pub(super) struct Round<'r> {
     pub(super) call: Call,
     pub(super) store: &'r Arc<Store>,
     pub(super) timeouts: Timeouts,
-    /// The node of one attempt serves the next.
+    /// The node that an attempt has started. It keeps running, so the next attempt need not connect
+    /// again.
     pub(super) temporary_node: Option<LocalNode>,
 }
 
@@ -30,22 +33,25 @@ impl Round<'_> {
         let group = call.machine.group_file().read()?;
         let typed = match (&call.request.author, &group) {
             (Some(author), _) => Some(author.address.clone()),
-            (None, Some(group)) => group.address.as_ref().and_then(|text| text.parse().ok()),
+            (None, Some(group)) => link_address(group),
             (None, None) => return Ok(Attempt::NoSource),
         };
+
         let chain = group.as_ref().map(|group| &group.chain);
         let mut contact = call.new_contact(typed, chain, *timeouts)?;
         let Some(mirrors) = contact.mirrors.clone() else { return Ok(Attempt::Done(contact)) };
 
         // During a split, a machine takes only the version that ends it.
         let is_split = rival_versions::find(&call.machine)?.is_some();
+        let chain_to_extend = if is_split { None } else { chain.cloned() };
+
         // The node connects while the mirrors answer.
-        let (node, local) =
-            call.connect(store, if chain.is_some() { Reach::Peers } else { Reach::Offline })?;
+        let reach = if chain.is_some() { Reach::Peers } else { Reach::Offline };
+        let (node, local) = call.connect(store, reach)?;
         *temporary_node = temporary_node.take().or(local);
 
         let MirrorNews { longer, mut tails } =
-            call.read_mirrors(store, mirrors, chain.filter(|_| !is_split).cloned())?;
+            call.read_mirrors(store, mirrors, chain_to_extend)?;
         let Some(group) = group else { return Ok(Attempt::Done(contact)) };
         call.machine.mark_privacy(&group, Some(&lock(&contact.faults)))?;
 
@@ -81,7 +87,12 @@ impl Round<'_> {
         if call.with_contact(&contact).compare_branches(store, &chain)? {
             return Ok(Attempt::Again);
         }
-        rival_versions::check(&call.machine).inspect_err(|_| call.forget_mirrors())?;
+
+        if let Err(error) = rival_versions::check(&call.machine) {
+            call.forget_mirrors();
+            return Err(error);
+        }
+
         call.confirm_feed(&contact, call.running_status()?.as_ref())?;
         Ok(Attempt::Done(contact))
     }

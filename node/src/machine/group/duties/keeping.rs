@@ -1,6 +1,8 @@
 //! Downloads and evicts archives as `upkeep.rs` plans, so that users get the group's packages while
 //! their builders are away.
 
+mod room;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -14,7 +16,10 @@ use protocol::{
     output::Output,
 };
 use store::{LookupError, Store};
+use tracing::warn;
+use trust::group::Document;
 
+use self::room::Room;
 use super::{Duties, FREE_BYTES_MIN, Retry};
 use crate::machine::{
     Call, Result,
@@ -36,18 +41,16 @@ const REVIEW_INTERVAL: Duration = Duration::from_mins(10);
 /// Time after its due date from which a package without a quorum is reported.
 const OVERDUE_AFTER: Duration = Duration::from_hours(1);
 
-/// An eviction frees an eighth of the archives' size beyond the minimum of the disk, within these
-/// bounds. Otherwise, each build on a disk that is full of old sets would fall below that minimum.
-const HEADROOM_DIVISOR: u64 = 8;
-const HEADROOM_BYTES_MIN: u64 = 1 << 20;
-const HEADROOM_BYTES_MAX: u64 = 4 << 30;
-
-/// Maximum time to wait until no command uses the store, and the interval between the attempts.
+/// Maximum time for which an eviction waits until no command uses the store.
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Interval between the attempts within that time.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Times for which a blocked eviction holds up the downloads that users need, and stays unreported.
+/// Maximum time for which a blocked eviction holds up the downloads that users need.
 const HOLD_UP_MAX: Duration = Duration::from_mins(1);
+
+/// Maximum time for which a blocked eviction stays unreported.
 const BLOCKED_MAX: Duration = Duration::from_hours(2);
 
 #[derive(Default)]
@@ -55,15 +58,22 @@ pub struct Keeper {
     survey: Survey,
     /// The archives that users need.
     needed: BTreeSet<NarHash>,
-    /// The pages of catalogues and reports. Without them, users only take the long way.
+    /// The pages of catalogues and reports. Without them, users can still install, but must
+    /// evaluate each package.
     pages: BTreeSet<NarHash>,
     failed: BTreeMap<NarHash, Retry>,
     /// The time since which an eviction waits until the store is no longer in use.
     blocked_since: Option<Instant>,
-    /// The circumstances of the last step, and the time at which another one is due anyway.
-    last: Option<(Circumstances, Instant)>,
+    last: Option<LastStep>,
 }
 
+struct LastStep {
+    circumstances: Circumstances,
+    /// The time at which another step is due, even if the circumstances stay the same.
+    next_due: Instant,
+}
+
+/// The facts whose change calls for a new plan.
 #[derive(PartialEq)]
 struct Circumstances {
     version: GroupId,
@@ -103,9 +113,10 @@ impl Keeper {
             *self = Self::default();
             return Ok(Some(Kept::default()));
         };
+
         let now = self.circumstances(call, store, &duties)?;
-        if let Some((then, due)) = &self.last {
-            if *then == now && Instant::now() < *due {
+        if let Some(LastStep { circumstances: then, next_due }) = &self.last {
+            if *then == now && Instant::now() < *next_due {
                 return Ok(None);
             }
             if then.version != now.version {
@@ -125,21 +136,24 @@ impl Keeper {
         self.pages = sets.iter().flat_map(|set| &set.pages).map(|page| page.nar).collect();
         self.needed = upkeep::for_users(&sets).iter().map(|archive| archive.nar).collect();
         self.failed.retain(|nar, _| !store.contains(nar));
-        // A disk without room for marks must still be freed.
-        let has_marked = survey::mark_old_set(call, store, &duties.group).unwrap_or(false);
+
+        let has_marked = try_mark_old_set(call, store, &duties.group);
         let stored = survey::stored(store, &duties.group)?;
         let postponed =
             self.failed.iter().filter(|(_, retry)| !retry.is_due()).map(|(nar, _)| *nar);
         let mut plan =
             upkeep::plan(&sets, &stored, &postponed.collect(), limits(store, &duties, &stored));
 
-        // Until all old sets are marked, their archives look like the owner's, and displace newer ones.
+        // Until all old sets are marked, their archives look like the owner's, and displace newer
+        // ones.
         if has_marked && !plan.evict.is_empty() {
             plan = Plan::default();
         }
         self.make_room(call, store, &mut plan, now.is_disk_short)?;
+
         let batch = &plan.download[..plan.download.len().min(DOWNLOADS_MAX)];
         let downloaded = self.download(call, store, batch)?;
+
         if duties.seeds {
             offer(call, store, &sets)?;
         }
@@ -164,11 +178,13 @@ impl Keeper {
             && self.blocked_since.is_none();
         let review = Instant::now() + if is_done { REVIEW_INTERVAL } else { Duration::ZERO };
         let retries = self.failed.values().filter(|retry| !retry.is_due()).map(|retry| retry.at);
-        self.last = Some((now, retries.fold(review, Instant::min)));
+        self.last =
+            Some(LastStep { circumstances: now, next_due: retries.fold(review, Instant::min) });
         Ok(Some(kept))
     }
 
-    /// Evicts archives. If the store is in use, removes from the plan what must wait for that.
+    /// Evicts archives. If the store is in use, postpones the evictions, and the downloads that
+    /// need their room.
     fn make_room(
         &mut self,
         call: &Call,
@@ -213,27 +229,34 @@ impl Keeper {
     /// Returns the number of archives that have arrived.
     fn download(&mut self, call: &Call, store: &Arc<Store>, archives: &[Output]) -> Result<usize> {
         let suppliers = call.suppliers(store, call.machine.client().as_ref())?;
-        let one = async |archive: &Output| {
+        let downloads = archives.iter().map(async |archive: &Output| {
             suppliers.download(&[(archive.nar, archive.size)].into(), |_, _| {}).await
-        };
-        let results = call.block_on(join_all(archives.iter().map(one)))?;
+        });
+        let results = call.block_on(join_all(downloads))?;
 
+        let mut downloaded = 0;
         for (Output { nar, .. }, result) in archives.iter().zip(&results) {
-            let mut retry = Retry::after(self.failed.remove(nar));
-            // A member that builds a lost archive again has nothing to sign, so no news arrives.
+            let earlier = self.failed.remove(nar);
+            if result.is_ok() {
+                downloaded += 1;
+                continue;
+            }
+
+            // A member that builds a lost archive again signs nothing new, so only another attempt
+            // shows that the archive is back.
+            let mut retry = Retry::after(earlier);
             if self.needed.contains(nar) || self.pages.contains(nar) {
                 retry.at = retry.at.min(Instant::now() + REVIEW_INTERVAL);
             }
-            if result.is_err() {
-                self.failed.insert(*nar, retry);
-            }
+            self.failed.insert(*nar, retry);
         }
-        Ok(results.iter().flatten().count())
+        Ok(downloaded)
     }
 }
 
 /// Returns the archives that a garbage collection must leave to the group. The marks alone would
-/// not do on a full disk, or directly after an upgrade from a release that wrote no marks.
+/// not do on a full disk, or directly after an upgrade from a version of Assize that wrote no
+/// marks.
 pub fn owed_archives(call: &Call, store: &Arc<Store>) -> Result<BTreeSet<NarHash>> {
     let Some(duties) = Duties::read(call)? else { return Ok(BTreeSet::new()) };
     let call = call.within_store();
@@ -244,8 +267,10 @@ pub fn owed_archives(call: &Call, store: &Arc<Store>) -> Result<BTreeSet<NarHash
     }
 
     // A collection must also work while the disk has no room for marks.
-    while is_seed && survey::mark_old_set(&call, store, &duties.group).unwrap_or(false) {}
-    let _ = survey::release_old_sets(store, &sets, is_seed);
+    while is_seed && try_mark_old_set(&call, store, &duties.group) {}
+    if let Err(error) = survey::release_old_sets(store, &sets, is_seed) {
+        warn!(%error, "cannot update the marks of old sets");
+    }
 
     let mut owed = BTreeSet::new();
     for Set { archive, age, packages, pages } in sets {
@@ -258,6 +283,15 @@ pub fn owed_archives(call: &Call, store: &Arc<Store>) -> Result<BTreeSet<NarHash
     Ok(owed)
 }
 
+/// Like [`survey::mark_old_set`], but only logs an error, because a disk without room for marks
+/// must still be freed.
+fn try_mark_old_set(call: &Call, store: &Arc<Store>, group: &Document) -> bool {
+    survey::mark_old_set(call, store, group).unwrap_or_else(|error| {
+        warn!(%error, "cannot mark the archives of an old set");
+        false
+    })
+}
+
 /// Lets pushes write the sets and their outputs.
 fn offer(call: &Call, store: &Store, sets: &[Set]) -> Result<()> {
     let outputs = sets.iter().flat_map(|set| &set.packages).flat_map(|package| &package.outputs);
@@ -266,26 +300,28 @@ fn offer(call: &Call, store: &Store, sets: &[Set]) -> Result<()> {
 }
 
 fn limits(store: &Store, duties: &Duties, stored: &[Stored]) -> Limits {
-    let used: u64 = stored.iter().map(|one| one.archive.size).sum();
-    let free = free_space(store.home()).unwrap_or(u64::MAX);
-    let disk = used.saturating_add(free).saturating_sub(FREE_BYTES_MIN);
-    let wanted_free = (used / HEADROOM_DIVISOR).clamp(HEADROOM_BYTES_MIN, HEADROOM_BYTES_MAX);
-
-    let served_bytes = if duties.seeds { duties.seed_bytes } else { u64::MAX };
-    // A member's steps exceed the default size, and the next set needs most of them again.
-    let bytes = if duties.is_size_stated { disk.min(served_bytes) } else { disk };
-    let headroom = wanted_free.saturating_sub(disk - bytes);
-    Limits { seeds: duties.seeds, bytes, served_bytes, headroom }
+    room::limits(Room {
+        used: stored.iter().map(|entry| entry.archive.size).sum(),
+        free: free_space(store.home()),
+        seeds: duties.seeds,
+        seed_bytes: duties.seed_bytes,
+        is_size_stated: duties.is_size_stated,
+    })
 }
 
 /// Returns `false` if the store has stayed in use.
 fn evict(store: &Store, nars: &[NarHash]) -> Result<bool> {
+    if nars.is_empty() {
+        return Ok(true);
+    }
+
     let begun = Instant::now();
-    while !nars.is_empty() && begun.elapsed() < EVICTION_TIMEOUT {
+    while begun.elapsed() < EVICTION_TIMEOUT {
         match store.evict(nars) {
+            Ok(()) => return Ok(true),
             Err(LookupError::InUse) => std::thread::sleep(EVICTION_INTERVAL),
-            evicted => return Ok(evicted.map(|()| true)?),
+            Err(error) => return Err(error.into()),
         }
     }
-    Ok(nars.is_empty())
+    Ok(false)
 }

@@ -49,12 +49,17 @@ impl Lookout {
         if revision == self.revision && roster == self.roster && unagreed == self.unagreed {
             return Ok(None);
         }
+
         // A disagreement does not depend on the policy, which may be invalid.
         let trust = call.judgement(store, Some("local-only".into()))?;
-        // The store finds contradicting claims. Only a local result shows that a proof is wrong.
+
+        // The store lists the actions with contradicting claims. A wrong execution proof shows only
+        // in comparison with a local result, so this machine's builds are suspects too.
         let mut suspects = BTreeSet::from_iter(store.disputed_actions()?);
         suspects.extend(self.disputes.keys());
-        // A new node would otherwise read all votes ever cast, to find those about its own builds.
+
+        // Saved progress spares a restarted node from reading all votes again. If the cache entry
+        // is missing or damaged, the search starts over.
         let cursor = format!("lookout {:?}", store.home());
         let cache = call.machine.cache();
         let saved = cache.get(cursor.as_bytes());
@@ -62,32 +67,10 @@ impl Lookout {
             saved.as_deref().and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
         suspects.extend(&progress.disputes);
 
-        let mut builds = Vec::new();
-        for built in store.realisations()? {
-            let action = built?.action;
-            if Some(action) == progress.last_build {
-                break;
-            }
-            builds.push(action);
-        }
+        let builds = progress.new_builds(store)?;
         suspects.extend(&builds);
+        let examined = progress.read_new_votes(store, &trust, &mut suspects)?;
 
-        let mut examined = BTreeMap::new();
-        for (key, _) in trust.voters().keys() {
-            let len = store.head(key)?.len();
-            // Without earlier builds, no old vote can contradict one that is not a suspect already.
-            let start = if progress.last_build.is_some() { 0 } else { len };
-            let mut seq = progress.examined.get(key).map_or(start, |known| len.min(*known));
-            for signed in store.statements(key, seq) {
-                seq += 1;
-                if let Some(ActionClaim { action, .. }) = ActionClaim::from_statement(&signed?)
-                    && store.realisation(&action)?.is_some()
-                {
-                    suspects.insert(action);
-                }
-            }
-            examined.insert(*key, seq);
-        }
         let mut disputes = BTreeMap::new();
         for action in suspects {
             let dispute = trust.dispute(&action)?;
@@ -105,5 +88,49 @@ impl Lookout {
 
         *self = Self { disputes, revision, roster, unagreed };
         Ok(Some(trust))
+    }
+}
+
+impl Progress {
+    /// Returns the actions that this machine has executed since the last step, newest first.
+    fn new_builds(&self, store: &Store) -> Result<Vec<ActionId>> {
+        let mut builds = Vec::new();
+        for built in store.realisations()? {
+            let action = built?.action;
+            if Some(action) == self.last_build {
+                break;
+            }
+            builds.push(action);
+        }
+        Ok(builds)
+    }
+
+    /// Adds this machine's builds that have new votes to `suspects`. Returns the number of entries
+    /// that are now examined in each feed.
+    fn read_new_votes(
+        &self,
+        store: &Store,
+        trust: &TrustState,
+        suspects: &mut BTreeSet<ActionId>,
+    ) -> Result<BTreeMap<AttesterKey, u64>> {
+        let mut examined = BTreeMap::new();
+        for (key, _) in trust.voters().keys() {
+            let len = store.head(key)?.len();
+            // If no build has been examined yet, all builds are suspects already, so the old votes
+            // can be skipped.
+            let start = if self.last_build.is_some() { 0 } else { len };
+            let mut seq = self.examined.get(key).map_or(start, |known| len.min(*known));
+
+            for signed in store.statements(key, seq) {
+                seq += 1;
+                if let Some(ActionClaim { action, .. }) = ActionClaim::from_statement(&signed?)
+                    && store.realisation(&action)?.is_some()
+                {
+                    suspects.insert(action);
+                }
+            }
+            examined.insert(*key, seq);
+        }
+        Ok(examined)
     }
 }

@@ -21,10 +21,16 @@ const REVIEW_INTERVAL: Duration = Duration::from_mins(10);
 
 #[derive(Default)]
 pub struct Reporter {
-    /// The circumstances of the last complete step, and its time.
-    last: Option<(Circumstances, Instant)>,
+    /// `None` if the last step has left work undone.
+    last: Option<CompleteStep>,
 }
 
+struct CompleteStep {
+    circumstances: Circumstances,
+    at: Instant,
+}
+
+/// The facts whose change calls for another step.
 #[derive(PartialEq)]
 struct Circumstances {
     version: GroupId,
@@ -41,8 +47,8 @@ pub struct Reported {
 }
 
 impl Reporter {
-    /// Returns `None` if nothing has changed. The node's keeper downloads the pages, and `news` must grow
-    /// whenever it has.
+    /// Returns `None` if nothing has changed. The caller must increase `news` whenever the node's
+    /// keeper has downloaded pages.
     pub fn step(&mut self, call: &Call, store: &Arc<Store>, news: u64) -> Result<Option<Reported>> {
         let machine = &call.machine;
         let own = machine.keys().attesters()?;
@@ -51,10 +57,11 @@ impl Reporter {
             .filter(Document::has_results)
             .filter(|group| group.member(&own).is_some())
         else {
-            return Ok(self
-                .last
-                .take()
-                .map(|_| Reported { false_entries: Vec::new(), has_more: false }));
+            if self.last.take().is_none() {
+                return Ok(None);
+            }
+            // The duty has just ended. One empty result clears the earlier findings.
+            return Ok(Some(Reported { false_entries: Vec::new(), has_more: false }));
         };
 
         let now = Circumstances {
@@ -63,19 +70,20 @@ impl Reporter {
             notes: note_files(store.home()),
             news,
         };
-        if self
-            .last
-            .as_ref()
-            .is_some_and(|(then, time)| *then == now && time.elapsed() < REVIEW_INTERVAL)
+        if let Some(last) = &self.last
+            && last.circumstances == now
+            && last.at.elapsed() < REVIEW_INTERVAL
         {
             return Ok(None);
         }
 
         let checked = call.within_store().check_results(store, &own, CHECK_TIME_MAX)?;
-        // A key that cannot sign is a condition of its own.
+
+        // The node reports a key that cannot sign separately, so it is no error here.
         if machine.keys().doubt()?.is_none() {
             call.sign_results(store, || machine.unlock_silently(machine.key()?))?;
-            self.last = checked.is_complete.then(|| (now, Instant::now()));
+            let step = CompleteStep { circumstances: now, at: Instant::now() };
+            self.last = if checked.is_complete { Some(step) } else { None };
         }
         Ok(Some(Reported { false_entries: checked.false_entries, has_more: !checked.is_complete }))
     }

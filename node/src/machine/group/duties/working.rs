@@ -9,14 +9,19 @@ use std::{
 use protocol::id::NarHash;
 use store::{LookupError, Store};
 use tracing::{debug, info};
-use trust::turns::{Duty, WAIT_MAX};
+use trust::{
+    group::Document,
+    turns::{Duty, WAIT_MAX},
+};
 
 use super::{Duties, FREE_BYTES_MIN, Retry};
 use crate::{
     machine::{
         Call, Error, Reach, Result,
-        group::agenda::{Agenda, Job},
-        results::signing,
+        group::{
+            agenda::{Agenda, Job},
+            member_builds::take_loss_mark,
+        },
     },
     watch::Schedule,
 };
@@ -34,7 +39,7 @@ pub struct Worker {
 struct Round {
     agenda: Agenda,
     begun: Instant,
-    /// The set that users took at that time.
+    /// The set that users took when the round began.
     current_set: NarHash,
     /// The outputs and the sources that the store has had. A loss makes finished work unfinished.
     archives: BTreeSet<NarHash>,
@@ -69,14 +74,9 @@ impl Worker {
     /// Builds the next package. Returns `None` if none is due.
     pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Worked>> {
         let group = call.machine.group()?;
-        let has_lost_entries = std::fs::remove_file(signing::loss_mark(store.home())).is_ok();
-        self.round.take_if(|round| {
-            has_lost_entries
-                || group.is_none_or(|group| group.id() != round.agenda.group.id())
-                || round.agenda.group.packages(attest::now()).nar != round.current_set
-                || round.begun.elapsed() >= REVIEW_INTERVAL
-                || !round.archives.iter().all(|nar| store.contains(nar))
-        });
+        let has_lost_entries = take_loss_mark(store);
+        self.round.take_if(|round| has_lost_entries || round.is_outdated(group.as_ref(), store));
+
         if self.round.as_mut().is_some_and(|round| !round.has_work())
             || call.machine.member_name()?.is_none()
         {
@@ -86,23 +86,31 @@ impl Worker {
         else {
             return Ok(None);
         };
+
         let budget = call.machine.config()?.watch;
         let schedule = self.schedule.get_or_insert_with(|| Schedule::new(&budget));
         if !schedule.may_begin() {
             debug!("the `watch` settings allow no build now");
             return Ok(None);
         }
+
         group.check_expiry(attest::now())?;
         let _protected = store.inhibit_gc().map_err(LookupError::from)?;
         let round = match &mut self.round {
             Some(round) => round,
             none => none.insert(Round::new(call, store, Agenda::new(call, group, member, &[])?)?),
         };
+
         let begun = Instant::now();
         let deadline = schedule.time_left().and_then(|left| begun.checked_add(left));
         let builder =
             call.as_member(&round.agenda.member, Some(budget.jobs), deadline.map(Into::into));
-        Ok(round.build_next(&builder, store)?.inspect(|_| _ = schedule.spend(begun.elapsed())))
+
+        let worked = round.build_next(&builder, store)?;
+        if worked.is_some() {
+            schedule.spend(begun.elapsed());
+        }
+        Ok(worked)
     }
 }
 
@@ -125,7 +133,16 @@ impl Round {
         })
     }
 
-    /// Failed packages get another attempt once all others are done.
+    /// Returns `true` if the agenda must be made anew. `group` is the store's current version.
+    fn is_outdated(&self, group: Option<&Document>, store: &Store) -> bool {
+        group.is_none_or(|group| group.id() != self.agenda.group.id())
+            || self.agenda.group.packages(attest::now()).nar != self.current_set
+            || self.begun.elapsed() >= REVIEW_INTERVAL
+            || !self.archives.iter().all(|nar| store.contains(nar))
+    }
+
+    /// Returns `true` if a job is waiting. Failed packages get another attempt once all others are
+    /// done.
     fn has_work(&mut self) -> bool {
         if self.agenda.jobs.is_empty() && self.retry.is_some_and(|retry| retry.is_due()) {
             self.agenda.jobs.append(&mut self.failed);
@@ -141,10 +158,12 @@ impl Round {
             debug!(packages = self.agenda.jobs.len(), "leaving the remaining packages to others");
             return Ok(None);
         }
+
         check_ready(builder, store)?;
         let job = self.agenda.jobs.remove(turn.index);
         let attribute = job.attribute.clone();
         info!(package = attribute, duty = ?turn.duty, "building for the group");
+
         let built = job.until_withdrawn(builder, &self.agenda.member).build_job(store, &job);
         let kept = job.take_stock(builder, store, &self.agenda.group);
         let result = built.and(kept).map(|archives| self.archives.extend(archives));
@@ -154,6 +173,7 @@ impl Round {
             }
             self.failed.push(job);
         }
+
         let left = self.agenda.jobs.len() + self.failed.len();
         Ok(Some(Worked { attribute, duty: turn.duty, result, left }))
     }

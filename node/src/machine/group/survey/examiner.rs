@@ -1,0 +1,279 @@
+//! Finds the archives of one package, checks them, and marks them in the [`Stock`].
+
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use attest::judgement::TrustState;
+use eval::{Evaluation, Mode};
+use local::tree::Tree;
+use protocol::{
+    id::{ActionId, NarHash, bare},
+    name::Name,
+    output::Output,
+    statement::Body,
+};
+use store::{
+    GetError, Store,
+    stock::{Role, Stock},
+};
+use tracing::{debug, warn};
+use trust::{
+    group::{Document, PackageSet},
+    policy::Policy,
+    resolve::{NodeState, OutputSource, Resolution},
+};
+
+use crate::machine::{
+    Call, Error, Project, ProjectError, Result, group::upkeep::Package,
+    project::read_outputs::ROUNDS_MAX, release::publishing::add_tree,
+};
+
+/// Examines packages by the votes that the store has now.
+pub(crate) struct Examiner<'s> {
+    pub(super) onlooker: Call,
+    pub(super) store: &'s Arc<Store>,
+    pub(super) group: Document,
+    pub(super) trust: TrustState,
+}
+
+/// A package, with the facts that tell when it must be examined again.
+#[derive(Default)]
+pub(crate) struct Examined {
+    pub(crate) package: Package,
+    /// The next actions with unknown outputs, with the names by which the policy knows them.
+    unknown: BTreeMap<ActionId, Name>,
+    /// The actions that this machine has executed, and that lack the votes of others.
+    unconfirmed: BTreeMap<ActionId, Name>,
+    /// `None` if the examination is incomplete, for example because it waits for a download.
+    judged_at: Option<Instant>,
+}
+
+impl Examined {
+    /// Returns `false` if another evaluation is due. Votes arrive for hours while the members build
+    /// a set, and each of them concerns only a few packages.
+    pub(super) fn is_current(&self, trust: &TrustState, lifetime: Duration) -> bool {
+        if self.judged_at.is_none_or(|time| time.elapsed() >= lifetime) {
+            return false;
+        }
+
+        // An action that cannot be judged counts as changed. The next examination logs the error.
+        if !self.unknown.is_empty() {
+            return self
+                .unknown
+                .iter()
+                .any(|(action, name)| matches!(trust.outputs(action, None, name), Ok((None, _))));
+        }
+        self.unconfirmed.is_empty()
+            || self.unconfirmed.iter().any(|(action, name)| {
+                trust.verdict(action, name).is_ok_and(|verdict| verdict.accepted().is_none())
+            })
+    }
+
+    pub(super) fn from_tables(package: Package) -> Self {
+        Self { package, judged_at: Some(Instant::now()), ..Self::default() }
+    }
+
+    fn from_resolution(evaluation: &Evaluation, resolution: &Resolution) -> Self {
+        let mut examined = Self::default();
+        let Self { package, unknown, unconfirmed, .. } = &mut examined;
+        package.steps.extend(evaluation.sources.iter().map(|source| source.hash));
+
+        for node in &resolution.nodes {
+            match &node.state {
+                NodeState::Execute { action, .. } => {
+                    unknown.insert(*action, node.name.clone());
+                }
+                NodeState::Accepted { action, verdict, .. } if verdict.accepted().is_none() => {
+                    unconfirmed.insert(*action, node.name.clone());
+                }
+                NodeState::Accepted { .. } | NodeState::Blocked { .. } => {}
+            }
+
+            let Some(outputs) = node.state.outputs() else { continue };
+            if node.root {
+                package.outputs.extend(outputs.values());
+            }
+            if node.fetch {
+                package.sources.extend(outputs.values());
+            } else if !node.root {
+                package.steps.extend(outputs.values().map(|output| output.nar));
+            }
+        }
+
+        package.is_accepted =
+            !evaluation.is_incomplete && unknown.is_empty() && unconfirmed.is_empty();
+        examined
+    }
+}
+
+impl<'s> Examiner<'s> {
+    pub(crate) fn new(call: &Call, store: &'s Arc<Store>, group: &Document) -> Result<Self> {
+        let onlooker = call.onlooker(group);
+        // Stale votes count here, so that the archives are still there when the members return from
+        // a long holiday.
+        let trust = onlooker.judgement(store, None)?.map_policy(Policy::ageless);
+        Ok(Self { onlooker, store, group: group.clone(), trust })
+    }
+
+    /// Returns `true` if a set can be evaluated. Restores its archive if only the cache has its
+    /// files.
+    pub(super) fn has_set(&self, set: &PackageSet) -> bool {
+        if self.has_intact(&set.nar) {
+            return true;
+        }
+
+        let Some(tree) = Tree::find(self.onlooker.machine.cache(), &set.nar) else { return false };
+
+        // After a failure, the plan still lists the archive as missing.
+        if self.store.is_shared_nar(&set.nar)
+            && let Err(error) = add_tree(self.store, &tree)
+        {
+            debug!(%error, "cannot restore a package set");
+        }
+        true
+    }
+
+    /// Returns `true` if an archive can be read. A damaged one is moved out of the store, so that
+    /// it is replaced like a missing one.
+    fn has_intact(&self, nar: &NarHash) -> bool {
+        let checked = self.store.check_nar(nar);
+        if let Err(GetError::Damaged { .. }) = checked {
+            let moved = self.store.quarantine_if_damaged(nar);
+            warn!(%nar, ?moved, "an archive is damaged");
+        }
+        checked.is_ok()
+    }
+
+    /// Evaluates a package, and checks and marks its archives. Fails only if it is interrupted.
+    pub(crate) fn examine(&self, set: &PackageSet, attribute: &str) -> Result<Examined> {
+        let mut examined = match self.evaluate(set, attribute) {
+            Ok(examined) => examined,
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
+            // The package counts as neither built nor accepted, and a member's build reports the
+            // error.
+            Err(error) => {
+                debug!(attribute, %error, "cannot examine a package");
+                Examined::default()
+            }
+        };
+
+        examined.package.attribute = attribute.into();
+        if !self.check_and_mark(set, &mut examined.package) {
+            examined.judged_at = None;
+        }
+        Ok(examined)
+    }
+
+    /// Checks and marks the archives of a package that comes from the members' tables.
+    pub(crate) fn take_stock(&self, set: &PackageSet, mut package: Package) -> Package {
+        self.check_and_mark(set, &mut package);
+        package
+    }
+
+    /// Returns `false` if the marks could not be written.
+    fn check_and_mark(&self, set: &PackageSet, package: &mut Package) -> bool {
+        package.steps.retain(|step| self.has_intact(step));
+        for archive in package.archives() {
+            // Outputs and sources stay in the list, so that the plan replaces the damaged ones.
+            self.has_intact(&archive.nar);
+        }
+
+        // A full disk must not stop the eviction that would free it.
+        if let Err(error) = self.mark(set, package) {
+            debug!(package.attribute, %error, "cannot mark the archives of a package");
+            return false;
+        }
+        true
+    }
+
+    /// Marks the pages of a catalogue as sources, because only the admins can make them again.
+    pub(super) fn mark_catalogue(&self, set: &PackageSet, pages: &[Output]) {
+        let stock = Stock::new(self.store.home());
+        let nars = pages.iter().map(|page| page.nar);
+
+        let spared = stock.spare(&bare(&set.nar), nars.clone());
+        if let Err(error) = spared.and_then(|()| stock.add(Role::Source, nars)) {
+            debug!(%error, "cannot mark the pages of a catalogue");
+        }
+    }
+
+    fn mark(&self, set: &PackageSet, package: &Package) -> io::Result<()> {
+        let stock = Stock::new(self.store.home());
+        stock.spare(
+            &bare(&set.nar),
+            package.archives().map(|archive| archive.nar).chain([set.nar]),
+        )?;
+        stock.add(Role::Source, package.sources.iter().map(|source| source.nar))?;
+        stock.add(Role::Output, package.outputs.iter().map(|output| output.nar))?;
+        stock.add(Role::Step, package.steps.iter().copied())
+    }
+
+    /// Evaluates a package as far as the archives in the store allow.
+    fn evaluate(&self, set: &PackageSet, attribute: &str) -> Result<Examined> {
+        let Self { onlooker, store, trust, .. } = self;
+        let project = Project::at(onlooker.set_directory(set)?);
+        let mut read = Vec::new();
+
+        for _ in 0..ROUNDS_MAX {
+            let evaluation = match onlooker.evaluate(&project, Some(attribute), Mode::Build) {
+                Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
+                evaluated => evaluated?.1,
+            };
+
+            let resolution = onlooker.machine.resolve(trust, &evaluation)?;
+            let mut examined = Examined::from_resolution(&evaluation, &resolution);
+            examined.package.outputs.append(&mut read);
+
+            if !evaluation.is_incomplete || !resolution.is_complete() {
+                examined.package.is_voted = self.has_voted(&resolution)?;
+                examined.judged_at = Some(Instant::now());
+                return Ok(examined);
+            }
+
+            // The evaluation has stopped to read these outputs, and can go on only if they are
+            // here.
+            if !examined.package.outputs.iter().all(|output| self.has_intact(&output.nar)) {
+                return Ok(examined);
+            }
+
+            let roots = resolution.nodes.iter().filter(|node| node.root);
+            let roots = roots.filter_map(|node| Some((node.derivation, node.state.outputs()?)));
+            onlooker.machine.save_answers(store, &evaluation, &roots.collect(), true)?;
+            read = examined.package.outputs;
+        }
+        Err(ProjectError::TooManyRounds(ROUNDS_MAX).into())
+    }
+
+    /// Returns `true` if this machine has executed and shared every step, and has a valid vote on
+    /// it.
+    fn has_voted(&self, resolution: &Resolution) -> Result<bool> {
+        let own = self.onlooker.machine.keys().attesters()?;
+        let statuses = attest::key_statuses(self.store, own.iter().copied())?;
+
+        for node in &resolution.nodes {
+            let NodeState::Accepted { action, by: OutputSource::Local, .. } = &node.state else {
+                return Ok(false);
+            };
+            if !self.store.is_shared_action(action) {
+                return Ok(false);
+            }
+
+            let has_valid_vote = self.store.claims(action)?.iter().any(|signed| {
+                let claim = signed.statement();
+                own.contains(&claim.attester)
+                    && matches!(claim.body, Body::Built(_))
+                    && statuses
+                        .get(&claim.attester)
+                        .is_none_or(|key| key.invalidation(claim.seq).is_none())
+            });
+            if !has_valid_vote {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

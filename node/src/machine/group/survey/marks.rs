@@ -1,0 +1,102 @@
+//! Reads and prunes the marks in the [`Stock`]. They record which archives belong to the group, and
+//! which of those garbage collection must spare.
+
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
+
+use protocol::{id::bare, output::Output};
+use store::{
+    LookupError, Store,
+    stock::{Role, Stock},
+};
+use tracing::debug;
+use trust::group::Document;
+
+use super::{Examiner, live_sets};
+use crate::machine::{
+    Call, Result,
+    group::upkeep::{Age, Set, Stored},
+    results::catalogues::RECENT_SETS,
+};
+
+/// The list of the sets and the sources that a seed node keeps for projects that have locked an old
+/// set.
+const ALL_SOURCES: &str = "sources";
+
+/// Returns the store's archives, newest first.
+pub(crate) fn stored(store: &Store, group: &Document) -> Result<Vec<Stored>, LookupError> {
+    let stock = Stock::new(store.home());
+    let roles = stock.roles()?;
+
+    // The archives of the live sets stay even while a dissent or a failed evaluation hides them
+    // from the survey.
+    let mut fixed = store.roots()?;
+    for set in live_sets(group) {
+        fixed.extend(stock.list(&bare(&set.nar))?);
+    }
+
+    let mut archives = store.archives()?;
+    archives.sort_by_key(|archive| Reverse(archive.added_at));
+
+    let mut stored = Vec::new();
+    for archive in archives {
+        let nar = archive.hash;
+        // A lying quorum could name the hash of a private archive, to have it evicted.
+        let is_evictable =
+            roles.contains_key(&nar) && !fixed.contains(&nar) && store.is_shared_nar(&nar);
+        let role = if is_evictable { Some(roles[&nar]) } else { None };
+        stored.push(Stored { archive: Output { nar, size: archive.size }, role });
+    }
+    Ok(stored)
+}
+
+/// Marks the archives of one old set that this store has never examined, as after an upgrade from a
+/// version of Assize that wrote no marks. Returns `false` if there is no such set.
+pub(crate) fn mark_old_set(call: &Call, store: &Arc<Store>, group: &Document) -> Result<bool> {
+    let stock = Stock::new(store.home());
+    let roles = stock.roles().map_err(LookupError::from)?;
+    let mut old = call.known_sets()?.into_iter().skip(1 + RECENT_SETS);
+    let Some(set) = old.find(|set| !roles.contains_key(&set.nar) && store.contains(&set.nar))
+    else {
+        return Ok(false);
+    };
+
+    let examiner = Examiner::new(call, store, group)?;
+    match call.within_store().with_list(&set) {
+        Ok(listed) => {
+            for attribute in &listed.attributes {
+                examiner.examine(&set, attribute)?;
+            }
+        }
+        // The store may lack the catalogue. The set is marked anyway, or the next call would choose
+        // it again.
+        Err(error) => debug!(%error, "cannot list the packages of an old set"),
+    }
+
+    stock.add(Role::Source, [set.nar])?;
+    Ok(true)
+}
+
+/// Returns `true` if the store has served as a seed node, even if the node is now stopped or
+/// unreachable.
+pub(crate) fn has_seeded(store: &Store) -> Result<bool, LookupError> {
+    Ok(!Stock::new(store.home()).list(ALL_SOURCES)?.is_empty())
+}
+
+/// Lets garbage collection take the outputs of old sets. A seed node still spares their sources.
+pub(crate) fn release_old_sets(store: &Store, sets: &[Set], is_seed: bool) -> Result<()> {
+    let stock = Stock::new(store.home());
+    let used = sets.iter().filter(|set| set.age != Age::Old || !set.packages.is_empty());
+    let mut lists = BTreeSet::from_iter(used.map(|set| bare(&set.archive.nar)));
+
+    if is_seed {
+        let mut sources = stock.roles().map_err(LookupError::from)?;
+        sources.retain(|_, role| *role == Role::Source);
+        stock.spare(
+            ALL_SOURCES,
+            sources.into_keys().chain(sets.iter().map(|set| set.archive.nar)),
+        )?;
+        lists.insert(ALL_SOURCES.into());
+    }
+
+    Ok(stock.retain_lists(&lists).map_err(LookupError::from)?)
+}
