@@ -1,9 +1,11 @@
 //! Collects, judges and signs votes.
 
+mod cache_keys;
 pub(crate) mod dissent;
 pub mod judging;
 pub(crate) mod lineage;
 pub mod listings;
+pub(super) mod logging;
 pub mod packages;
 pub mod producers;
 pub mod programs;

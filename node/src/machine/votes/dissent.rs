@@ -1,5 +1,5 @@
-//! Reports the voters that have got other outputs than those that a command uses (SPEC §16), and the
-//! proved cheats on whose votes it relies.
+//! Warns when a voter has got other outputs than a command uses (SPEC §16), and when a command
+//! relies on the vote of a builder that has been caught cheating.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -10,7 +10,7 @@ use protocol::{
     name::Name,
     output::Outputs,
 };
-use run::profile::{Installed, Switch};
+use run::profile::Switch;
 use store::Store;
 use trust::{
     resolve::{NodeState, OutputSource, Resolution},
@@ -21,10 +21,7 @@ use crate::{
     machine::{
         Call, Machine, Result,
         notice::Notice,
-        votes::{
-            listings::{self, Listing},
-            programs,
-        },
+        votes::{listings::Listing, programs},
     },
     provenance::JudgedProvenance,
 };
@@ -49,30 +46,31 @@ impl Call {
         evaluation: &Evaluation,
         roots: &BTreeSet<DerivationId>,
     ) {
+        // Nobody can dissent if the roster is empty. An unreadable roster is reported below.
         if self.attesters().is_ok_and(|roster| roster.is_empty()) {
             return;
         }
-        // Without a mirror, a light client would warn about each vote that it has never needed.
-        let report = || {
-            let trust = self.unattended().judgement(store, None)?;
+
+        // The call is unattended, because a light client without a mirror would otherwise warn
+        // about each vote that it has never needed.
+        let reported = self.unattended().judgement(store, None).and_then(|trust| {
             self.machine.report_dissent(&trust, &trust.resolve(&evaluation.derivations, roots)?)
-        };
-        // A local build stands without a valid policy.
-        if let Err(cause) = report() {
+        });
+
+        // A local build needs no valid policy, so this error must not make the build fail.
+        if let Err(cause) = reported {
             self.machine.tell(Notice::DissentUnknown(&cause));
         }
     }
 
-    /// Switches to an earlier generation. Dissent may have arrived since its programs were installed.
+    /// Switches to an earlier generation. Dissent may have arrived since its programs were
+    /// installed.
     pub fn rollback(&self, generation: Option<u32>) -> Result<Switch> {
         let switch = self.machine.profile()?.rollback(generation)?;
+
         let restored =
             switch.after.iter().filter(|(name, program)| switch.before.get(*name) != Some(program));
-        let listing = |(name, program): (&Name, &Installed)| Listing {
-            name: name.to_string(),
-            place: listings::Place::Installed(program.clone()),
-        };
-        programs::warn(self, restored.map(listing));
+        programs::warn(self, restored.map(|(name, program)| Listing::installed(name, program)));
         Ok(switch)
     }
 }
@@ -84,7 +82,7 @@ pub(crate) struct Voted<'v> {
 }
 
 impl Machine {
-    /// Reports the first step whose quorum needs a voter that this machine has caught cheating.
+    /// Reports the last step whose quorum needs a voter that this machine has caught cheating.
     pub(crate) fn report_cheats<'v>(
         &self,
         trust: &TrustState,
@@ -92,9 +90,15 @@ impl Machine {
     ) -> Result<()> {
         // The last step has the name that the user knows.
         let mut steps = steps.rev().peekable();
-        let cheats = if steps.peek().is_some() { trust.cheats()? } else { BTreeSet::new() };
+        if steps.peek().is_none() {
+            return Ok(());
+        }
+        let cheats = trust.cheats()?;
+        if cheats.is_empty() {
+            return Ok(());
+        }
 
-        for Voted { action, name } in steps.filter(|_| !cheats.is_empty()) {
+        for Voted { action, name } in steps {
             let voters = trust.decisive(&cheats, action, name)?;
             if !voters.is_empty() {
                 self.tell(Notice::CheatInQuorum { name, voters: &voters });
@@ -107,8 +111,9 @@ impl Machine {
     pub(crate) fn report_dissent(&self, trust: &TrustState, resolution: &Resolution) -> Result<()> {
         let roots = Vec::from_iter(resolution.nodes.iter().filter(|node| node.root));
         for node in &resolution.nodes {
-            let package = roots.first().filter(|_| roots.len() == 1 && !node.root);
-            let place = Place { name: &node.name, package: package.map(|root| &root.name) };
+            let package = if roots.len() == 1 && !node.root { Some(&roots[0].name) } else { None };
+            let place = Place { name: &node.name, package };
+
             match &node.state {
                 NodeState::Accepted { by, action, outputs, verdict }
                     if *by == OutputSource::Local || verdict.reasoning.alarm =>
@@ -165,6 +170,7 @@ impl Machine {
             .filter(|side| used.is_some_and(|used| *used != side.outputs));
         let voters =
             Vec::from_iter(others.flat_map(|side| &side.votes).map(|vote| vote.voter.as_str()));
+
         if !voters.is_empty() {
             self.tell(Notice::Dissent { action, name, package, voters: &voters });
         } else if verdict.outcome == Outcome::Disputed {

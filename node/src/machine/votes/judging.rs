@@ -43,6 +43,10 @@ pub struct Target {
 }
 
 impl Target {
+    fn from_id(text: &str, action: ActionId) -> Self {
+        Self { label: text.into(), action: Some(action), voted: None, about: About::default() }
+    }
+
     /// Returns the action. Fails if an input has not been built yet.
     pub fn require_action(&self) -> Result<ActionId> {
         self.action.ok_or_else(|| PackageError::InputsUnknown(self.label.clone()).into())
@@ -79,7 +83,8 @@ impl Call {
         self.judgement_despite(Gaps::Doubted, store, policy, evidence)
     }
 
-    /// Like [`Call::judgement_with`]. `gaps` says what follows from old votes that the store has skipped.
+    /// Like [`Call::judgement_with`]. A light client skips old votes, and `gaps` says how the
+    /// skipped votes affect a verdict.
     pub(crate) fn judgement_despite(
         &self,
         gaps: Gaps,
@@ -93,14 +98,15 @@ impl Call {
         };
         let own = self.machine.keys().attester()?;
         let roster = self.attesters()?;
-        let light = self.excerpts(store, gaps)?;
+        let excerpts = self.excerpts(store, gaps)?;
+
         let trust = TrustState::with_excerpts(
             store.clone(),
             roster,
             policy.as_ref(),
             own,
             evidence,
-            light,
+            excerpts,
         )?;
         let mut trust = trust.with_own_signers(self.machine.own_signers()?);
         if self.request.is_binding {
@@ -127,6 +133,7 @@ impl Call {
         if self.machine.keys().attester()? == Some(key) || roster.name_of(&key).is_some() {
             return Ok(());
         }
+
         let name =
             Name::new(format!("author-{:.8}", bare(&key))).expect("base32 is valid in a name");
         Ok(roster.add(name, Attester::new(key)).map_err(TrustStateError::Own)?)
@@ -149,7 +156,7 @@ impl Call {
         })
     }
 
-    /// Returns those of `names` that stand for no attester or group.
+    /// Returns the names that stand for neither an attester nor a group.
     pub fn unknown_names(&self, mut names: Vec<Name>) -> Result<Vec<Name>> {
         let roster = self.attesters()?;
         names.retain(|name| roster.get(name).is_none() && !roster.groups().contains(name));
@@ -169,7 +176,9 @@ impl Call {
         if text == SELF {
             return Ok(self.machine.key()?.attester());
         }
+
         let roster = self.attesters()?;
+        // A text that is not a valid name gets the same error as an unknown name.
         let named =
             text.parse().ok().and_then(|name| roster.get(&name).map(|attester| attester.key));
         named.ok_or_else(|| Error::UnknownAttester(text.into()))
@@ -178,26 +187,21 @@ impl Call {
     /// Resolves `text` to an action. `text` is an action id, an unambiguous id prefix, or an
     /// attribute.
     pub fn find_target(&self, store: &Arc<Store>, project: &Project, text: &str) -> Result<Target> {
-        let by_id = |action| Target {
-            label: text.into(),
-            action: Some(action),
-            voted: None,
-            about: About::default(),
-        };
         // Accept a complete id even if the store has no record of the action, because failed
         // actions have logs, too.
         if let Ok(action) = text.parse() {
-            return Ok(by_id(action));
+            return Ok(Target::from_id(text, action));
         }
         if text.starts_with("act:") {
             return match store.find_prefix(text)? {
-                PrefixMatch::Action(action) => Ok(by_id(action)),
+                PrefixMatch::Action(action) => Ok(Target::from_id(text, action)),
                 PrefixMatch::Ambiguous { .. } => {
                     Err(PackageError::AmbiguousAction(text.into()).into())
                 }
                 _ => Err(PackageError::UnknownAction(text.into()).into()),
             };
         }
+
         let (_, evaluation) = self.evaluate(project, Some(text), Mode::Build)?;
         let only = single_root(&evaluation, text)?;
         let known = self.known(store, &evaluation)?;
@@ -209,6 +213,7 @@ impl Call {
                 about: only.about.clone(),
             });
         }
+
         self.ask_mirrors(store)?;
         let judgement = self.judgement(store, None)?;
         let voted = judgement.resolve_action(&evaluation.derivations, only.derivation)?;
@@ -253,8 +258,11 @@ pub fn ran_without_outputs(store: &Store, action: &ActionId) -> Result<bool> {
 /// Returns `true` if the votes of all other builders would not be enough for a verdict's rule.
 pub fn needs_own_vote(verdict: &Verdict) -> bool {
     fn others_can_meet(rule: &RuleStatus) -> bool {
+        if rule.met {
+            return true;
+        }
+
         match &rule.is {
-            _ if rule.met => true,
             RuleDetails::Voter { status, .. } => {
                 rule.rule != SELF && !matches!(status, VoterStatus::Ineligible(_))
             }
@@ -263,6 +271,7 @@ pub fn needs_own_vote(verdict: &Verdict) -> bool {
             }
         }
     }
+
     let Verdict { reasoning, .. } = verdict;
     reasoning.missing.iter().any(|name| name.as_str() == SELF) && !others_can_meet(&reasoning.rule)
 }
@@ -286,6 +295,7 @@ pub fn list_sources(
                 None => voters.clone(),
             });
         }
+
         listed.push(ListedSource { hash, names, attesters: attesters.unwrap_or_default() });
     }
     Ok(listed)

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use attest::{envelope::Envelope, key::KeyFile, predicates::own_provenance};
 use bom::{bill::Bill, dependencies::Graph};
-use protocol::{id::DerivationId, intoto::OutputFile, name::Name, statement::Signed};
+use protocol::{intoto::OutputFile, statement::Signed};
 use serde_json::Value;
 
 use super::packages::{JudgedPackage, Step};
@@ -28,17 +28,21 @@ impl<'p> Lineage<'p> {
                 steps.push(step);
             }
         }
+
         steps.reverse();
         Self { package, last, steps }
     }
 
     pub(crate) fn dependencies(&self) -> Vec<Value> {
         let JudgedPackage { evaluation, directory, .. } = self.package;
-        let output = |derivation: &DerivationId, name: &Name| {
-            Some(self.package.step(derivation)?.outputs.as_ref()?.get(name)?.nar)
-        };
         let steps = Vec::from_iter(self.steps.iter().map(|step| step.derivation));
-        Graph { evaluation, directory, steps: &steps, output: &output }.dependencies()
+        Graph {
+            evaluation,
+            directory,
+            steps: &steps,
+            output: &|id, name| self.package.output(id, name),
+        }
+        .dependencies()
     }
 
     /// Signs the provenance of a builder's own vote on the last step.
@@ -53,7 +57,7 @@ impl<'p> Lineage<'p> {
         Ok(Envelope::sign(&statement, key)?)
     }
 
-    /// Returns the package URL that the bill of materials has too.
+    /// Returns the same package URL as the bill of materials, or a URN for an intermediate step.
     pub(crate) fn package_url(&self) -> String {
         let evaluation = &self.package.evaluation;
         match evaluation.roots.iter().find(|root| root.derivation == self.last.derivation) {

@@ -4,6 +4,8 @@
 //! after that one, so it goes on with the outputs that have the most votes. Nothing that a build or
 //! a download uses comes from here.
 
+mod status;
+
 use std::{collections::BTreeMap, path::PathBuf};
 
 use attest::judgement::TrustState;
@@ -15,13 +17,13 @@ use protocol::{
     name::Name,
     output::Outputs,
 };
-use serde::{Deserialize, Serialize};
 use trust::{
     provenance::{Producer, Provenance},
     resolve::OutputSource,
     verdict::{Outcome, Verdict},
 };
 
+pub use self::status::Status;
 use crate::{
     machine::{Result, project::evaluation::inputs_first},
     provenance::JudgedProvenance,
@@ -64,40 +66,23 @@ impl Step {
 
     /// Returns `true` if this machine would use that archive as an output of this step.
     pub fn gives(&self, nar: &NarHash) -> bool {
-        self.source.is_some() && self.outputs.iter().any(|outputs| has(outputs, nar))
+        self.usable_outputs().is_some_and(|outputs| contains_archive(outputs, nar))
+    }
+
+    /// Returns the outputs if they are accepted or built here.
+    fn usable_outputs(&self) -> Option<&Outputs> {
+        if self.source.is_some() { self.outputs.as_ref() } else { None }
     }
 
     /// Returns `true` if this machine or a builder has got that archive.
     pub fn may_give(&self, nar: &NarHash) -> bool {
         let voted = self.verdict.reasoning.sides.iter().map(|side| &side.outputs);
-        self.outputs.iter().chain(voted).any(|outputs| has(outputs, nar))
+        self.outputs.iter().chain(voted).any(|outputs| contains_archive(outputs, nar))
     }
 }
 
-fn has(outputs: &Outputs, nar: &NarHash) -> bool {
+fn contains_archive(outputs: &Outputs, nar: &NarHash) -> bool {
     outputs.values().any(|output| output.nar == *nar)
-}
-
-/// The verdict on a whole package, from the worst to the best.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Status {
-    Disputed,
-    /// The outputs are accepted or built here, but a builder has got other ones.
-    Dissent,
-    Untrusted,
-    Pending,
-    /// The policy lacks votes, but this machine has executed the last step.
-    BuiltHere,
-    /// The recipe reads accepted outputs that this machine has not downloaded.
-    Unknown,
-    Accepted,
-}
-
-impl Status {
-    pub fn is_contested(self) -> bool {
-        matches!(self, Self::Disputed | Self::Dissent)
-    }
 }
 
 /// An evaluated package with the verdicts on its steps.
@@ -111,9 +96,10 @@ pub struct JudgedPackage {
     pub steps: Vec<Step>,
     /// Number of derivations, with those that `steps` leaves out.
     pub total: usize,
-    /// The output that is installed or pinned.
+    /// The output of the installed program or the pinned tool.
     pub installed: Option<NarHash>,
-    /// The version in the catalogue or of the installed program, which is known even if the evaluation is incomplete.
+    /// The version in the catalogue or of the installed program, which is known even if the
+    /// evaluation is incomplete.
     pub(super) listed_version: Option<String>,
     positions: BTreeMap<DerivationId, usize>,
 }
@@ -137,7 +123,9 @@ impl JudgedPackage {
             positions: BTreeMap::new(),
         };
         package.judge_steps(trust, &order, 0)?;
-        // After a tie, it may be the second side that the builders have gone on with.
+
+        // After a tie, the builders may have built the later steps on the outputs of the second
+        // side. That side is followed only if it leads to more steps.
         let reached = package.steps.len();
         if reached < package.total && package.status() == Status::Disputed {
             package.judge_steps(trust, &order, 1)?;
@@ -148,7 +136,8 @@ impl JudgedPackage {
         Ok(package)
     }
 
-    /// `side` is the rank of the side to follow where no outputs are accepted.
+    /// Replaces all steps. Where no outputs are accepted, follows the side with the index `side`,
+    /// counting from the side with the most votes.
     fn judge_steps(
         &mut self,
         trust: &TrustState,
@@ -157,15 +146,18 @@ impl JudgedPackage {
     ) -> Result<()> {
         self.steps.clear();
         self.positions.clear();
+
         for derivation in order.iter().copied() {
             let Some(definition) = self.action(&derivation) else { continue };
             let name = self.derivation(&derivation).name().clone();
             let action = definition.id();
+
             let (known, verdict) = trust.outputs(&action, Some(&definition), &name)?;
             let (outputs, source) = known.unzip();
             let sides = &verdict.reasoning.sides;
             let outputs =
                 outputs.or_else(|| Some(sides.get(side).or(sides.first())?.outputs.clone()));
+
             self.positions.insert(derivation, self.steps.len());
             self.steps.push(Step { derivation, name, action, verdict, outputs, source });
         }
@@ -186,10 +178,12 @@ impl JudgedPackage {
 
     /// Returns the action of a derivation, or `None` if nobody has built one of its inputs.
     pub fn action(&self, derivation: &DerivationId) -> Option<Action> {
-        let input = |id: &DerivationId, output: &Name| {
-            Some(self.step(id)?.outputs.as_ref()?.get(output)?.nar)
-        };
-        self.derivation(derivation).resolve(input).ok()
+        self.derivation(derivation).resolve(|id, name| self.output(id, name)).ok()
+    }
+
+    /// Returns the hash of one output of a step.
+    pub(super) fn output(&self, derivation: &DerivationId, name: &Name) -> Option<NarHash> {
+        Some(self.step(derivation)?.outputs.as_ref()?.get(name)?.nar)
     }
 
     /// Returns the package's own derivation, unless there are several or it is not known yet.
@@ -218,10 +212,12 @@ impl JudgedPackage {
 
     /// Returns the step that decides the status: the first one with a fault, or else the last one.
     pub fn deciding_step(&self) -> Option<&Step> {
-        let open = || self.steps.iter().filter(|step| step.source.is_none());
-        (open().find(|step| step.is_contested()))
+        let mut open = self.steps.iter().filter(|step| step.source.is_none());
+        let open_and_contested = open.clone().find(|step| step.is_contested());
+
+        open_and_contested
             .or_else(|| self.steps.iter().find(|step| step.is_contested()))
-            .or_else(|| open().next())
+            .or_else(|| open.next())
             .or(self.steps.last())
     }
 
@@ -233,16 +229,14 @@ impl JudgedPackage {
 
     pub fn status(&self) -> Status {
         let Some(step) = self.deciding_step() else { return Status::Unknown };
-        match (&step.verdict.outcome, step.source) {
-            _ if self.is_overruled() => Status::Disputed,
-            (Outcome::Disputed, _) => Status::Disputed,
-            _ if step.is_contested() => Status::Dissent,
-            (Outcome::Pending, None) => Status::Pending,
-            (_, None) => Status::Untrusted,
-            _ if self.evaluation.is_incomplete => Status::Unknown,
-            (Outcome::Accepted { .. }, Some(_)) => Status::Accepted,
-            (_, Some(_)) => Status::BuiltHere,
-        }
+
+        status::decide(&status::Situation {
+            outcome: &step.verdict.outcome,
+            is_usable: step.source.is_some(),
+            is_contested: step.is_contested(),
+            is_overruled: self.is_overruled(),
+            is_incomplete: self.evaluation.is_incomplete,
+        })
     }
 
     /// Like [`crate::machine::Call::judge_provenance`], but needs neither peers nor a search.
@@ -255,29 +249,39 @@ impl JudgedPackage {
             if judged.verdicts.insert(step.action, step.verdict.clone()).is_some() {
                 continue;
             }
+
             let provenance =
                 provenance.get_or_insert_with(|| Provenance::new(root.action, &action));
-            let outputs = step.outputs.as_ref().filter(|_| step.source.is_some());
-            judged.refused.extend(outputs.is_none().then_some(step.action));
+            let outputs = step.usable_outputs();
+            if outputs.is_none() {
+                judged.refused.insert(step.action);
+            }
             if outputs.is_some() || step.action == root.action {
                 let nars = outputs.into_iter().flat_map(Outputs::values).map(|output| output.nar);
                 let executed = step.source == Some(OutputSource::Local);
                 provenance.insert(step.action, Producer::new(&action, nars, executed));
             }
+
             let inputs = self.derivation(&step.derivation).dependencies();
             left.extend(inputs.iter().filter_map(|input| self.step(input)));
         }
-        judged.outputs = root.outputs.clone().filter(|_| root.source.is_some());
+
+        judged.outputs = root.usable_outputs().cloned();
         judged.conclude(provenance.as_ref());
         judged
     }
 
     /// Returns the builders whose votes count for the used outputs of all steps.
     pub fn builders(&self) -> Vec<&Name> {
-        let is_everywhere =
-            |name: &&Name| self.steps.iter().all(|step| step.voters().any(|voter| voter == *name));
-        let is_whole = self.steps.len() == self.total && !self.evaluation.is_incomplete;
-        let last = self.steps.last().filter(|_| is_whole);
-        last.into_iter().flat_map(Step::voters).filter(is_everywhere).collect()
+        if self.steps.len() != self.total || self.evaluation.is_incomplete {
+            return Vec::new();
+        }
+        let Some(last) = self.steps.last() else { return Vec::new() };
+
+        let mut builders = Vec::from_iter(last.voters());
+        for step in &self.steps {
+            builders.retain(|builder| step.voters().any(|voter| voter == *builder));
+        }
+        builders
     }
 }

@@ -1,5 +1,7 @@
-//! Judges the bytes that are installed or pinned, whatever their package gives today. Every command
-//! that speaks about such a program takes its verdict from here.
+//! Judges the bytes of installed programs and pinned tools, whatever their package gives today.
+//! Every command that speaks about such a program takes its verdict from here.
+
+mod step_fault;
 
 use std::sync::Arc;
 
@@ -7,60 +9,79 @@ use attest::judgement::TrustState;
 use protocol::{id::ActionId, name::Name};
 use run::profile::{Installed, refuted};
 use store::Store;
-use trust::{policy::Policy, resolve::OutputSource, verdict::Outcome};
+use tracing::debug;
+use trust::{policy::Policy, verdict::Outcome};
 
 use super::{
     listings::{self, Listing, Place},
+    logging::without_urls,
     producers::{self, Wanted},
     signed_programs::SignedProgram,
 };
 use crate::{
-    machine::{Call, Result, notice::Notice, package_name::PackageName, results::reports::Reports},
+    machine::{
+        Call, Error, Result, notice::Notice, package_name::PackageName, results::reports::Reports,
+    },
     trails::{Fault, FaultKind, Step, Trail},
 };
 
 /// Returns the faults of the pinned and installed programs, after asking the group.
 pub fn all_faults(call: &Call) -> Result<Vec<Fault>> {
     let programs = listings::programs(call)?;
-    if are_beyond_votes(call, &programs)? {
+    if are_independent_of_votes(call, &programs)? {
         return Ok(Vec::new());
     }
+
     let call = &call.unattended();
     call.for_results().ask_mirrors(&call.machine.store()?)?;
     faults(call, programs)
 }
 
-/// Warns of the faults that the store knows of. The programs must work even if that fails.
+/// Warns of the faults that the store knows of. A failure of the check is only a warning too,
+/// because the programs must stay usable.
 pub fn warn(call: &Call, programs: impl IntoIterator<Item = Listing>) {
     let reader = match call.last_contact() {
         Some(_) => call.unattended(),
         None => call.unattended().within_store(),
     };
+
     match faults(&reader, programs.into_iter().collect()) {
-        Ok(all) => all.iter().for_each(|fault| call.machine.tell(Notice::FaultyProgram(fault))),
+        Ok(all) => {
+            for fault in &all {
+                call.machine.tell(Notice::FaultyProgram(fault));
+            }
+        }
         Err(cause) => call.machine.tell(Notice::DissentUnknown(&cause)),
     }
 }
 
 /// Like [`warn`], for the pinned and installed programs with this name, or else for all.
 pub fn warn_of_commands(call: &Call, name: Option<&str>) {
-    let programs = listings::programs(call).unwrap_or_default().into_iter();
-    warn(call, programs.filter(|listing| name.is_none_or(|name| listing.name == name)));
+    match listings::programs(call) {
+        Ok(mut programs) => {
+            programs.retain(|listing| name.is_none_or(|name| listing.name == name));
+            warn(call, programs);
+        }
+        // The command needs the store too, and reports this error itself.
+        Err(Error::Open { .. }) => {}
+        Err(cause) => call.machine.tell(Notice::DissentUnknown(&cause)),
+    }
 }
 
 /// Returns `true` if no vote has led to these programs, and none can dispute them. A user without
 /// builders then need not wait for the store.
-fn are_beyond_votes(call: &Call, programs: &[Listing]) -> Result<bool> {
-    let is_local =
-        |program| Trail::read(call.machine.home(), program).is_some_and(|trail| trail.is_local);
-    let are_local = programs.iter().filter_map(Listing::program).all(is_local);
+fn are_independent_of_votes(call: &Call, programs: &[Listing]) -> Result<bool> {
+    let are_local = programs.iter().filter_map(Listing::program).all(|program| {
+        Trail::read(call.machine.home(), program).is_some_and(|trail| trail.is_local)
+    });
     Ok(programs.is_empty() || (are_local && call.attesters()?.is_empty()))
 }
 
 fn faults(call: &Call, programs: Vec<Listing>) -> Result<Vec<Fault>> {
-    if are_beyond_votes(call, &programs)? {
+    if are_independent_of_votes(call, &programs)? {
         return Ok(Vec::new());
     }
+
     let store = call.machine.store()?;
     let trust = call.judgement(&store, None)?;
 
@@ -83,14 +104,13 @@ pub fn judge(
         Some(trail) => trail,
         None => recover_trail(call, store, trust, listing, program)?,
     };
-    let worst = match PackageName::from_installed(program)? {
-        PackageName::Link(author) => {
-            judge_steps(call.trusting(&author)?.judgement(store, None)?, listing, &trail)?
-        }
-        _ if trail.basis.is_some() || has_briefings(store) => {
-            judge_with_reports(call, store, listing, &trail)?
-        }
-        _ => judge_steps(trust.clone(), listing, &trail)?,
+
+    let worst = if let PackageName::Link(author) = PackageName::from_installed(program)? {
+        worst_fault(call.trusting(&author)?.judgement(store, None)?, listing, &trail)?
+    } else if trail.basis.is_some() || has_briefings(store) {
+        judge_with_reports(call, store, listing, &trail)?
+    } else {
+        worst_fault(trust.clone(), listing, &trail)?
     };
 
     let is_false = worst.as_ref().is_some_and(|fault| fault.kind == FaultKind::False);
@@ -102,7 +122,7 @@ fn has_briefings(store: &Store) -> bool {
     attest::briefing::directory(store.home()).exists()
 }
 
-fn judge_steps(trust: TrustState, listing: &Listing, trail: &Trail) -> Result<Option<Fault>> {
+fn worst_fault(trust: TrustState, listing: &Listing, trail: &Trail) -> Result<Option<Fault>> {
     Ok(step_faults(trust, listing, trail)?.into_iter().min_by_key(|fault| fault.kind))
 }
 
@@ -114,12 +134,16 @@ fn step_faults(trust: TrustState, listing: &Listing, trail: &Trail) -> Result<Ve
     for step in &trail.steps {
         faults.extend(judge_step(&trust, listing, step)?);
     }
-    faults.retain(|fault| fault.kind != FaultKind::Unaccepted || !trail.is_detached);
+
+    // The votes in a release file may not be in the store, so their absence is no fault.
+    if trail.is_detached {
+        faults.retain(|fault| fault.kind != FaultKind::Unaccepted);
+    }
     Ok(faults)
 }
 
-/// Judges a program although the store may lack old votes. If the members' reports raise any doubt, gets
-/// those votes, so that the user hears the same as one who has them all.
+/// Judges a program although the store may lack old votes. If the members' reports raise any doubt,
+/// downloads those votes, so that a light client gives the same warnings as a store with all votes.
 fn judge_with_reports(
     call: &Call,
     store: &Arc<Store>,
@@ -129,21 +153,24 @@ fn judge_with_reports(
     let mut reports = Reports::new(call, store)?;
     reports.trust = reports.trust.map_policy(Policy::ageless);
     let signed = SignedProgram::new(&reports, trail);
+
     let mut trust = reports.trust.clone();
     let mut faults = step_faults(trust.clone(), listing, trail)?;
     let is_doubted =
         reports.court().check().is_err() || signed.as_ref().is_some_and(SignedProgram::is_doubted);
 
     if call.partial_feed(store)?.is_some() {
-        if signed.as_ref().is_some_and(SignedProgram::stands) {
+        // The signed results take the place of the votes that the store has skipped.
+        if signed.as_ref().is_some_and(SignedProgram::is_still_accepted) {
             faults.retain(|fault| {
                 fault.kind != FaultKind::Unaccepted || !fault.dissenters.is_empty()
             });
         }
+
         let disputed = trail.steps.iter().find(|step| reports.court().is_disputed(&step.action));
-        faults.extend(
-            disputed.map(|step| fault(listing, FaultKind::Disputed, step.action, Vec::new())),
-        );
+        if let Some(step) = disputed {
+            faults.push(fault(listing, FaultKind::Disputed, step.action, Vec::new()));
+        }
 
         if (is_doubted || !faults.is_empty()) && !call.is_offline() {
             call.ask_mirrors(store)?;
@@ -152,10 +179,14 @@ fn judge_with_reports(
         }
     }
 
-    if let Some(signed) = signed.filter(|_| faults.is_empty()) {
+    // Made-up steps attract no dissent, so a trail without faults still needs two more checks.
+    if faults.is_empty()
+        && let Some(signed) = signed
+    {
         if let Some(real) = signed.real_trail(call, &trust, listing, is_doubted)? {
             faults = step_faults(trust, listing, &real)?;
         }
+
         let dissenters = signed.dissenters();
         if !dissenters.is_empty() {
             faults.push(fault(listing, FaultKind::Disputed, signed.last.action, dissenters));
@@ -178,23 +209,18 @@ fn judge_step(trust: &TrustState, listing: &Listing, step: &Step) -> Result<Opti
     let dissenters =
         Vec::from_iter(others.flat_map(|side| &side.votes).map(|vote| vote.voter.clone()));
 
-    let kind = match known {
-        Some((outputs, OutputSource::Local)) if !step.matches(&outputs) => FaultKind::False,
-        Some((outputs, OutputSource::Quorum)) if !step.matches(&outputs) => FaultKind::Overruled,
-        Some((_, OutputSource::Local)) if !dissenters.is_empty() => FaultKind::Disputed,
-        Some(_) if verdict.reasoning.alarm => FaultKind::Disputed,
-        Some(_) => return Ok(None),
-        None if verdict.outcome == Outcome::Disputed && !dissenters.is_empty() => {
-            FaultKind::Disputed
-        }
-        None => FaultKind::Unaccepted,
-    };
-
-    Ok(Some(fault(listing, kind, step.action, dissenters)))
+    let kind = step_fault::decide(&step_fault::Situation {
+        source: known.as_ref().map(|(_, source)| *source),
+        has_other_outputs: known.is_some_and(|(outputs, _)| !step.matches(&outputs)),
+        has_dissenters: !dissenters.is_empty(),
+        has_alarm: verdict.reasoning.alarm,
+        is_disputed: verdict.outcome == Outcome::Disputed,
+    });
+    Ok(kind.map(|kind| fault(listing, kind, step.action, dissenters)))
 }
 
-/// Finds the steps of a program that an earlier release has installed: by its recipe, or else by any
-/// vote for its bytes.
+/// Finds the steps of a program without a saved trail, such as one that an earlier version of
+/// Assize has installed. Uses its recipe, or else any vote for its bytes.
 fn recover_trail(
     call: &Call,
     store: &Arc<Store>,
@@ -215,7 +241,12 @@ fn recover_trail(
         _ => match producers::find(call, store, &Wanted::Output(program.nar)) {
             Ok(Some(origin)) => (Name::unknown(), origin.action),
             // The votes may arrive later, so nothing is saved.
-            Ok(None) | Err(_) => return Ok(Trail::new(steps)),
+            Ok(None) => return Ok(Trail::new(steps)),
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
+            Err(error) => {
+                debug!(error = without_urls(&error), "cannot find the producer of a program");
+                return Ok(Trail::new(steps));
+            }
         },
     };
 

@@ -1,7 +1,9 @@
 //! Changes the user's roster, without leaving an invalid policy.
 
+use tracing::debug;
 use trust::{policy::Policy, roster::Roster};
 
+use super::logging::without_urls;
 use crate::machine::{Call, Error, Result};
 
 impl Call {
@@ -17,13 +19,28 @@ impl Call {
         self.machine.roster().change(|roster| {
             let was_valid = self.attesters().is_ok();
             let result = change(roster)?;
+
             let own = self.machine.keys().attesters().map_err(Error::from)?;
-            match group.map_or_else(|| Ok(roster.clone()), |group| group.extend(roster, &own)) {
-                Ok(all) => self.keep_policy_valid(self.chosen_policy().ok().flatten(), &all)?,
+            let with_members = match group {
+                Some(group) => group.extend(roster, &own),
+                None => Ok(roster.clone()),
+            };
+            match with_members {
+                Ok(all) => self.keep_policy_valid(self.readable_policy(), &all)?,
                 Err(conflict) if was_valid => return Err(Error::from(conflict).into()),
+                // A roster that was invalid before may need several changes to become valid.
                 Err(_) => {}
             }
             Ok(result)
+        })
+    }
+
+    /// Returns the chosen policy. Broken settings must not keep the user from removing a builder,
+    /// so their error is only logged.
+    fn readable_policy(&self) -> Option<serde_json::Value> {
+        self.chosen_policy().unwrap_or_else(|error| {
+            debug!(error = without_urls(&error), "cannot check the roster against the policy");
+            None
         })
     }
 
@@ -34,11 +51,12 @@ impl Call {
         policy: Option<serde_json::Value>,
         roster: &Roster,
     ) -> Result<()> {
-        match policy.map(|policy| Policy::compile(&policy, roster, attest::now())) {
-            Some(Err(error)) if self.compiled_policy().is_ok() => {
-                Err(Error::BreaksPolicy(error.into()))
-            }
-            _ => Ok(()),
+        if let Some(policy) = policy
+            && let Err(error) = Policy::compile(&policy, roster, attest::now())
+            && self.compiled_policy().is_ok()
+        {
+            return Err(Error::BreaksPolicy(error.into()));
         }
+        Ok(())
     }
 }

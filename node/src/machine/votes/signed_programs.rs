@@ -1,18 +1,24 @@
-//! Judges a program that was installed by the members' entries. Liars may have made up its steps, and
-//! no honest member would ever vote on those, so the votes on its trail do not tell everything.
+//! Judges a program that was installed on the members' signed results, which are the *entries* of
+//! their reports. Liars may have made up the program's steps. No honest member would ever vote on
+//! such steps, so the votes on the trail alone cannot reveal the lie.
 
 use std::collections::BTreeSet;
 
 use attest::judgement::TrustState;
 use local::tree::Tree;
-use protocol::name::Name;
+use protocol::{id::NarHash, name::Name};
+use tracing::debug;
 use trust::{
     ledger::ClaimedResult,
     policy::Dissent,
     results::{table, verdict::Support},
 };
 
-use super::listings::{self, Listing, Place};
+use super::{
+    listings::{self, Listing, Place},
+    logging::without_urls,
+    packages::JudgedPackage,
+};
 use crate::{
     machine::{Call, Error, Result, results::reports::Reports},
     trails::{Basis, Step, Trail},
@@ -30,7 +36,7 @@ pub(super) struct SignedProgram<'p> {
 }
 
 impl<'p> SignedProgram<'p> {
-    /// Returns `None` for a program from the whole graph.
+    /// Returns `None` for a program that was installed on the votes for each of its steps.
     pub(super) fn new(reports: &'p Reports, trail: &'p Trail) -> Option<Self> {
         let (basis, last) = trail.basis.as_ref().zip(trail.steps.last())?;
         let mut signed =
@@ -42,28 +48,32 @@ impl<'p> SignedProgram<'p> {
         );
         let found = table::find(&|pages| reports.shelf.load(pages), &wanted);
         for (table, entry) in reports.tables(&basis.set).zip(found) {
-            match entry.map(|entry| entry.map(|entry| table.support(entry))) {
+            match entry {
+                Ok(Some(entry)) => match table.support(entry) {
+                    Some(support) => signed.current.push(support),
+                    None => signed.is_withheld = true,
+                },
                 Ok(None) => {}
-                Ok(Some(Some(support))) => signed.current.push(support),
-                Ok(Some(None)) | Err(_) => signed.is_withheld = true,
+                Err(_) => signed.is_withheld = true,
             }
         }
         Some(signed)
     }
 
-    fn is_same(&self, support: &Support) -> bool {
+    fn matches_installation(&self, support: &Support) -> bool {
         self.basis.supports.iter().any(|saved| saved.entry.details == support.entry.details)
     }
 
     pub(super) fn is_doubted(&self) -> bool {
-        self.is_withheld || !self.current.iter().all(|support| self.is_same(support))
+        self.is_withheld || !self.current.iter().all(|support| self.matches_installation(support))
     }
 
-    /// Returns `true` if the entries still accept all steps. Any retraction ends a member's earlier
-    /// entries, but its next report repeats those that it does not concern.
-    pub(super) fn stands(&self) -> bool {
+    /// Returns `true` if the entries still accept all steps. Any retraction invalidates all earlier
+    /// entries of a member, whose next report repeats the unaffected ones. The repeated entries
+    /// therefore count together with those that the installation has saved.
+    pub(super) fn is_still_accepted(&self) -> bool {
         let court = self.reports.court();
-        let repeated = self.current.iter().filter(|support| self.is_same(support));
+        let repeated = self.current.iter().filter(|support| self.matches_installation(support));
         let supports = Vec::from_iter(self.basis.supports.iter().chain(repeated).cloned());
         court.policy.is_uniform()
             && (self.is_withheld || court.count(&supports, &self.last.action).accepted().is_some())
@@ -76,17 +86,20 @@ impl<'p> SignedProgram<'p> {
             return Vec::new();
         }
 
-        let differs = |support: &&Support| {
-            let result = support.claim(trust.voters()).map(|claim| claim.result);
-            support.stands(trust.key_statuses())
-                && matches!(result, Some(ClaimedResult::Built { outputs, .. }) if !self.last.matches(&outputs))
-        };
-        let others = self.current.iter().filter(differs);
+        let others = self.current.iter().filter(|support| self.is_dissent(support));
         others.filter_map(|support| trust.voters().name_of(&support.key).cloned()).collect()
     }
 
-    /// Returns the steps to which the set leads, if they are not the signed ones. Downloads the set only
-    /// if the program `is_doubted`.
+    fn is_dissent(&self, support: &Support) -> bool {
+        let trust = &self.reports.trust;
+        let result = support.claim(trust.voters()).map(|claim| claim.result);
+        let Some(ClaimedResult::Built { outputs, .. }) = result else { return false };
+
+        support.stands(trust.key_statuses()) && !self.last.matches(&outputs)
+    }
+
+    /// Evaluates the package, and returns its steps if they differ from the signed steps. Downloads
+    /// the set only if the program `is_doubted`.
     pub(super) fn real_trail(
         &self,
         call: &Call,
@@ -94,24 +107,33 @@ impl<'p> SignedProgram<'p> {
         listing: &Listing,
         is_doubted: bool,
     ) -> Result<Option<Trail>> {
-        let Some(program) = listing.program().filter(|_| !self.basis.is_confirmed) else {
+        let Some(program) = listing.program() else { return Ok(None) };
+        if self.basis.is_confirmed {
             return Ok(None);
-        };
-        let is_wanted = is_doubted && !call.is_offline()
+        }
+
+        let may_evaluate = (is_doubted && !call.is_offline())
             || Tree::find(call.machine.cache(), &self.basis.set).is_some();
         let set = call.set_at(&call.set_place(&self.basis.set))?;
-        let Some(set) = set.filter(|_| is_wanted) else { return Ok(None) };
+        let Some(set) = set else { return Ok(None) };
+        if !may_evaluate {
+            return Ok(None);
+        }
 
         let in_set = Listing { name: self.basis.name.clone(), place: Place::Set(set) };
         let package = match listings::judge(call, trust, &in_set) {
             Ok(Some(package)) => package,
             Err(Error::Interrupted) => return Err(Error::Interrupted),
-            // The next command tries again, and the members' entries still speak meanwhile.
-            Ok(None) | Err(_) => return Ok(None),
+            Ok(None) => return Ok(None),
+            // The next command tries again. Until then, the verdict rests on the entries.
+            Err(error) => {
+                debug!(error = without_urls(&error), "cannot confirm the steps of a program");
+                return Ok(None);
+            }
         };
 
         let signed = BTreeSet::from_iter(self.trail.steps.iter().map(|step| step.action));
-        let last = package.last_step().filter(|_| !package.evaluation.is_incomplete);
+        let last = package.last_step();
         if last.is_some_and(|last| last.action == self.last.action) {
             let basis = Basis { is_confirmed: true, ..self.basis.clone() };
             self.trail.with_basis(basis).save(call.machine.home(), program)?;
@@ -121,16 +143,26 @@ impl<'p> SignedProgram<'p> {
             return Ok(None);
         }
 
-        let real_step = |step: &super::packages::Step| match &step.outputs {
-            Some(outputs) if last.is_none_or(|last| last.action != step.action) => {
-                Step::new(&step.name, step.action, outputs)
-            }
-            _ => Step { name: step.name.clone(), action: step.action, outputs: vec![program.nar] },
-        };
-        let real = Trail::new(package.steps.iter().map(real_step).collect());
+        let real = evaluated_trail(&package, program.nar);
         if last.is_some() {
             real.save(call.machine.home(), program)?;
         }
         Ok(Some(real))
     }
+}
+
+/// Returns the trail of a package that is claimed to give the `installed` archive. That archive
+/// stands for the outputs of the last step, and of any step that nobody has built.
+fn evaluated_trail(package: &JudgedPackage, installed: NarHash) -> Trail {
+    let last_action = package.last_step().map(|last| last.action);
+    let steps = package.steps.iter().map(|step| {
+        if let Some(outputs) = &step.outputs
+            && last_action != Some(step.action)
+        {
+            Step::new(&step.name, step.action, outputs)
+        } else {
+            Step { name: step.name.clone(), action: step.action, outputs: vec![installed] }
+        }
+    });
+    Trail::new(steps.collect())
 }

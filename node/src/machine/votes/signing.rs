@@ -1,29 +1,23 @@
 //! Signs with this machine's key, after getting the latest entries of its feed.
 
+mod feed_sync;
+
 use std::{
-    fmt, io,
-    sync::{Arc, Mutex, PoisonError},
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    sync::Arc,
+    time::{SystemTime, UNIX_EPOCH},
 };
 
-use attest::{Attested, Attester, FeedSync, key::KeyFile};
+use attest::{Attested, Attester, key::KeyFile};
 use exec::Limits;
 use net::control::NodeClient;
-use protocol::{
-    id::ActionId, key::AttesterKey, rebuild_request::RebuildRequest, statement::Signed,
-};
+use protocol::{id::ActionId, rebuild_request::RebuildRequest, statement::Signed};
 use store::Store;
 
+use self::feed_sync::AskPeers;
 use crate::{
     machine::{Call, Error, Event, Machine, Reach, Result},
     rebuild::Rebuilder,
 };
-
-/// Maximum time to wait for peers before signing.
-const SYNC_TIMEOUT: Duration = Duration::from_secs(35);
-
-/// Minimum interval between queries to peers.
-const SYNC_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The result of [`Call::sign_builds`].
 #[derive(Debug, Default)]
@@ -45,12 +39,15 @@ impl Call {
         if force {
             self.machine.keys().change_doubt(|_| None)?;
         }
+
         let store = self.machine.store()?;
         self.ask_mirrors(&store)?;
         key.check(&store)?;
+
         let mut unsigned = attest::unsigned_builds(&store, &key.public())?;
         // Sign the oldest build first.
         unsigned.reverse();
+
         let mut result = SignedBuilds::default();
         let own_keys = attest::key_statuses(&store, self.machine.keys().attesters()?)?;
         for built in unsigned {
@@ -65,13 +62,14 @@ impl Call {
                 Attested::Contradicts { seq } => result.contradictions.push((built.action, seq)),
             }
         }
+
         key.refresh_head(&store)?;
         Ok(result)
     }
 
     /// Returns an attester that asks the nodes within `reach` for its feed before it signs.
     pub fn attester(&self, key: KeyFile, reach: Reach) -> Attester {
-        let sync = AskPeers { call: self.clone(), reach, last: Mutex::default() };
+        let sync = AskPeers::new(self.clone(), reach);
         Attester { key, sync: Some(Arc::new(sync)) }
     }
 
@@ -84,6 +82,7 @@ impl Call {
         limits: Limits,
     ) -> Result<Rebuilder> {
         self.machine.check_confined()?;
+
         let reach = if node.is_some() { Reach::Peers } else { Reach::Offline };
         let attester = self.attester(self.machine.unlocked_key()?, reach);
         Ok(Rebuilder::new(self.machine.builder(store), node, attester, limits)
@@ -104,14 +103,15 @@ impl Machine {
 
     /// Decrypts a key, unless ssh-agent has it.
     pub fn unlock(&self, key: KeyFile) -> Result<KeyFile> {
-        match key {
-            _ if key.is_available() => Ok(key),
-            KeyFile::Encrypted { .. } => {
-                let text = self.frontend.passphrase().map_err(Error::Passphrase)?;
-                Ok(decrypt_key(key, &text)?)
-            }
-            _ => Err(Error::NotInAgent(key.attester())),
+        if key.is_available() {
+            return Ok(key);
         }
+        if !matches!(key, KeyFile::Encrypted { .. }) {
+            return Err(Error::NotInAgent(key.attester()));
+        }
+
+        let text = self.frontend.passphrase().map_err(Error::Passphrase)?;
+        Ok(decrypt_key(key, &text)?)
     }
 
     /// Decrypts a key if that is possible without prompting the user.
@@ -148,67 +148,11 @@ impl Machine {
     }
 }
 
-struct AskPeers {
-    call: Call,
-    reach: Reach,
-    /// The time and the result of the last attempt.
-    last: Mutex<Option<(Instant, Result<(), String>)>>,
-}
-
-impl AskPeers {
-    fn ask(&self, store: &Arc<Store>, own: &AttesterKey) -> Result<()> {
-        let (Some(node), _local) = self.call.connect(store, self.reach)? else { return Ok(()) };
-        let synced = async {
-            loop {
-                let status = node.status().await?;
-                if status.synced_key == Some(own.to_string()) {
-                    // The mirrors may have answered before the node had waited for its peers.
-                    let contact = self.call.last_contact();
-                    return contact
-                        .map_or(Ok(()), |contact| self.call.confirm_feed(&contact, Some(&status)));
-                }
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        // `Call::block_on` cannot be used here: the front end would intercept Ctrl-C, and a node
-        // has its own handler for that signal.
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let result = runtime.block_on(async { tokio::time::timeout(SYNC_TIMEOUT, synced).await });
-        result.unwrap_or_else(|_| Err(io::Error::other("a peer has not sent them in time").into()))
-    }
-}
-
-impl FeedSync for AskPeers {
-    fn sync(&self, store: &Arc<Store>, own: &AttesterKey) -> Result<(), String> {
-        tokio::task::block_in_place(|| {
-            let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-            last.take_if(|(time, _)| time.elapsed() >= SYNC_INTERVAL);
-            let ask = || {
-                let result = self.ask(store, own).map_err(|error| with_causes(&error));
-                (Instant::now(), result)
-            };
-            let (_, result) = last.get_or_insert_with(ask);
-            result.clone()
-        })
-    }
-}
-
-impl fmt::Debug for AskPeers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AskPeers").field("reach", &self.reach).finish_non_exhaustive()
-    }
-}
-
-fn with_causes(error: &dyn std::error::Error) -> String {
-    let chain = std::iter::successors(Some(error), |error| error.source());
-    let mut texts = Vec::from_iter(chain.map(ToString::to_string));
-    texts.dedup_by(|cause, above| above.contains(cause.as_str()));
-    texts.join(": ")
-}
-
 /// Returns the passphrase in the content of a file.
 pub fn passphrase_line(file: &[u8]) -> Vec<u8> {
-    first_line(protocol::text::decode(file).as_ref().map_or(file, |text| text.as_bytes())).into()
+    // A passphrase need not be text, so a file that cannot be decoded is used as it is.
+    let decoded = protocol::text::decode(file);
+    first_line(decoded.as_ref().map_or(file, |text| text.as_bytes())).into()
 }
 
 fn first_line(text: &[u8]) -> &[u8] {
@@ -219,7 +163,8 @@ fn first_line(text: &[u8]) -> &[u8] {
 pub fn decrypt_key(key: KeyFile, file: &[u8]) -> Result<KeyFile, attest::key::KeyFileError> {
     let line = passphrase_line(file);
     match key.clone().decrypt(&line) {
-        // To release 0.2.0, a byte order mark was a part of the passphrase.
+        // Version 0.2.0 of Assize took a byte order mark for a part of the passphrase, and may have
+        // encrypted the key that way.
         Err(_) if line != first_line(file) => key.decrypt(first_line(file)),
         result => result,
     }

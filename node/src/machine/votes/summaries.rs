@@ -11,6 +11,7 @@ use attest::judgement::TrustState;
 use protocol::{id::ActionId, name::Name};
 use serde::{Deserialize, Serialize};
 use store::Store;
+use tracing::debug;
 use trust::{
     group::{PackageSet, catalogue::Offer},
     policy::Policy,
@@ -19,7 +20,9 @@ use trust::{
 };
 
 use super::{
+    cache_keys,
     listings::{self, Listing},
+    logging::without_urls,
     packages::{JudgedPackage, Status},
 };
 use crate::machine::{
@@ -102,28 +105,24 @@ pub fn summarize(
     let begun = Instant::now();
     let call = &call.unattended();
     let reports = Reports::new(call, store)?;
-    let state = state(store, &reports)?;
-    let policy = call.chosen_policy()?.unwrap_or_default();
-    let key = |listing: &Listing| {
-        format!("summary {:?} {} {} {policy}", store.home(), set.nar, listing.name)
-    };
-    let cached = |listing: Listing| {
-        let json = call.machine.cache().get(key(&listing).as_bytes());
-        let summary: Option<Summary> = json.and_then(|json| serde_json::from_slice(&json).ok());
-        let is_current = summary.as_ref().is_some_and(|summary| {
-            summary.state == state && attest::now().abs_diff(summary.judged) < AGE_MAX
-        });
-        Row { listing, summary, is_current }
-    };
-    let mut rows = Vec::from_iter(listings::packages_in(call, set)?.into_iter().map(cached));
+    let state = state_hash(store, &reports)?;
+    let policy = call.chosen_policy()?.unwrap_or_default().to_string();
+
+    let mut rows = Vec::new();
+    for listing in listings::packages_in(call, set)? {
+        let key = cache_keys::summary(store.home(), set, &listing.name, &policy);
+        rows.push(cached_row(call, &key, &state, listing));
+    }
+
     let disputed: BTreeSet<ActionId> = store.disputed_actions()?.into_iter().collect();
     let mut outdated = Vec::from_iter(rows.iter_mut().filter(|row| !row.is_current));
     // A package with a new dissent must not keep its old verdict for lack of time.
     outdated.sort_by_cached_key(|row| {
         let actions = listings::remembered_actions(call, &row.listing);
-        let is_calm = actions.is_none_or(|actions| !actions.has_any(&disputed));
-        (is_calm, row.summary.as_ref().map(|summary| summary.judged))
+        let is_undisputed = actions.is_none_or(|actions| !actions.has_any(&disputed));
+        (is_undisputed, row.summary.as_ref().map(|summary| summary.judged))
     });
+
     let uses_entries = set.catalogue().is_some() && !call.machine.whole_config()?.full_graph;
     let mut trust = None;
     for row in outdated {
@@ -134,10 +133,13 @@ pub fn summarize(
             None => from_graph(call, store, &mut trust, set, &row.listing)?,
         };
         let summary = Summary { state: state.clone(), ..summary };
-        if let Ok(json) = serde_json::to_vec(&summary) {
-            call.machine.cache().put(key(&row.listing).as_bytes(), &json);
-        }
-        (row.summary, row.is_current) = (Some(summary), true);
+
+        let key = cache_keys::summary(store.home(), set, &row.listing.name, &policy);
+        let json = serde_json::to_vec(&summary).map_err(std::io::Error::from)?;
+        call.machine.cache().put(&key, &json);
+        row.summary = Some(summary);
+        row.is_current = true;
+
         if begun.elapsed() > time {
             break;
         }
@@ -145,7 +147,19 @@ pub fn summarize(
     Ok(rows)
 }
 
-/// Returns `None` if only the package's graph can tell.
+fn cached_row(call: &Call, key: &[u8], state: &str, listing: Listing) -> Row {
+    // An entry in another format is a cache miss, so the package is judged again.
+    let json = call.machine.cache().get(key);
+    let summary: Option<Summary> = json.and_then(|json| serde_json::from_slice(&json).ok());
+
+    let is_current = summary.as_ref().is_some_and(|summary| {
+        summary.state == state && attest::now().abs_diff(summary.judged) < AGE_MAX
+    });
+    Row { listing, summary, is_current }
+}
+
+/// Summarizes a package from the members' signed results. Returns `None` if those leave a doubt
+/// that only the votes on the package's steps can settle.
 fn from_entries(
     call: &Call,
     reports: &Reports,
@@ -160,6 +174,7 @@ fn from_entries(
                 details.steps.iter().map(|step| step.action),
                 true,
             );
+
             let Details { package, .. } = details;
             Ok(Some(Summary {
                 version: package.version,
@@ -167,18 +182,23 @@ fn from_entries(
                 ..Summary::accepted(&verdict)
             }))
         }
-        // Old votes might accept the package, but a list is not worth them or an evaluation.
+        // Old votes might accept the package, but one row of a list does not justify downloading
+        // them or evaluating the set.
         Err(Doubt::Quorum)
             if reports.are_calm() || call.partial_feed(&reports.shelf.store)?.is_some() =>
         {
             let Offer { version, description, .. } =
                 call.offer(set, &listing.name)?.unwrap_or_default();
-            let supports = reports.supports(&set.nar, &listing.name).unwrap_or_default();
+            let supports = reports.supports(&set.nar, &listing.name).unwrap_or_else(|doubt| {
+                debug!(package = listing.name, ?doubt, "cannot read the signed results");
+                Vec::new()
+            });
             let builders = Vec::from_iter(
                 supports
                     .iter()
                     .filter_map(|support| reports.trust.voters().name_of(&support.key).cloned()),
             );
+
             let status = if builders.is_empty() { Status::Untrusted } else { Status::Pending };
             Ok(Some(Summary { version, description, status, builders, ..Summary::unknown() }))
         }
@@ -198,23 +218,34 @@ fn from_graph(
         Some(trust) => trust,
         none => {
             // Without the skipped votes, the package merely has no quorum.
-            let _ = call.ask_mirrors(store);
+            if let Err(error) = call.ask_mirrors(store) {
+                debug!(error = without_urls(&error), "cannot get the votes for a summary");
+            }
             none.insert(call.judgement(store, None)?)
         }
     };
 
-    let summary = match listings::judge(call, trust, listing) {
+    let mut summary = match listings::judge(call, trust, listing) {
         Ok(Some(package)) => Summary::new(&package),
         Err(error @ (Error::Interrupted | Error::Member(_))) => return Err(error),
-        Ok(None) | Err(_) => Summary::unknown(),
+        Ok(None) => Summary::unknown(),
+        // One broken package must not hide the other rows.
+        Err(error) => {
+            debug!(package = listing.name, error = without_urls(&error), "cannot judge a package");
+            Summary::unknown()
+        }
     };
-    Ok(Summary {
-        version: summary.version.or_else(|| listed_version(call, set, listing)),
-        ..summary
-    })
+
+    if summary.version.is_none() {
+        match listed_version(call, set, listing) {
+            Ok(version) => summary.version = version,
+            Err(error) => debug!(error = without_urls(&error), "cannot read the index of a set"),
+        }
+    }
+    Ok(summary)
 }
 
-/// Returns the verdict on an installed program that has come from the members' entries, with its steps.
+/// Returns the summary and the actions of a program, if it was installed on signed results.
 pub fn for_signed_program(
     call: &Call,
     trust: &TrustState,
@@ -237,9 +268,10 @@ pub fn for_signed_program(
 }
 
 /// Returns the version in a set's index, which is known even if nobody has built the package.
-fn listed_version(call: &Call, set: &PackageSet, listing: &Listing) -> Option<String> {
-    let project = Project::at(call.set_directory(set).ok()?);
-    call.indexed(&project, listing.name.trim_matches('"')).ok()??.version
+fn listed_version(call: &Call, set: &PackageSet, listing: &Listing) -> Result<Option<String>> {
+    let project = Project::at(call.set_directory(set)?);
+    let entry = call.indexed(&project, listing.name.trim_matches('"'))?;
+    Ok(entry.and_then(|entry| entry.version))
 }
 
 /// Like [`summarize`], for the current set under the group's own policy.
@@ -278,18 +310,21 @@ pub fn for_program(
     summary
 }
 
-fn state(store: &Store, reports: &Reports) -> Result<String> {
+/// Returns a hash that changes whenever a new statement or build may change a verdict.
+fn state_hash(store: &Store, reports: &Reports) -> Result<String> {
     let trust = &reports.trust;
     let signed = Vec::from_iter(
         reports.signatures.iter().map(|signature| (signature.page, signature.report.is_some())),
     );
+
     let voters = trust.voters();
     let mut feeds = Vec::new();
     for (key, _) in voters.keys() {
         feeds.push((key, store.head(key)?.last()));
     }
-    let own = store.realisations()?.next().transpose()?.map(|built| built.action);
+    let last_build = store.realisations()?.next().transpose()?.map(|built| built.action);
     let stale = trust.policy().stale(voters);
-    let all = format!("{feeds:?} {signed:?} {own:?} {stale:?} {:?}", voters.ineligible());
-    Ok(blake3::hash(all.as_bytes()).to_string())
+
+    let state = serde_json::json!([feeds, signed, last_build, stale, voters.ineligible()]);
+    Ok(blake3::hash(state.to_string().as_bytes()).to_string())
 }

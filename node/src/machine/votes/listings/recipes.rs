@@ -1,0 +1,180 @@
+//! Finds the recipe of a listed package or program, and judges its steps.
+
+use attest::judgement::TrustState;
+use eval::Mode;
+use protocol::name::Name;
+use run::profile::Installed;
+use tracing::debug;
+
+use super::{Listing, Place, remember_actions, sets::group_sets};
+use crate::{
+    machine::{
+        Call, Error, Project, ProjectError, Result,
+        package_name::PackageName,
+        votes::{
+            logging::without_urls,
+            packages::{JudgedPackage, Status},
+        },
+    },
+    trails::{Basis, Trail},
+};
+
+/// Evaluates and judges a package, and builds nothing. Returns `None` for a program that no known
+/// recipe gives.
+pub fn judge(call: &Call, trust: &TrustState, listing: &Listing) -> Result<Option<JudgedPackage>> {
+    let call = &call.without_builds();
+    match &listing.place {
+        Place::Pinned(program) | Place::Installed(program) => {
+            RecipeSearch { call, trust, command: &listing.name, program }.find()
+        }
+        Place::Set(set) => {
+            let project = Project::at(call.set_directory(set)?);
+            let mut package = judge_attribute(call, trust, &project, &listing.name, &listing.name)?;
+            package.listed_version =
+                call.offer(set, &listing.name)?.and_then(|offer| offer.version);
+
+            remember_actions(
+                call,
+                listing,
+                package.steps.iter().map(|step| step.action),
+                package.is_complete(),
+            );
+            Ok(Some(package))
+        }
+    }
+}
+
+/// Judges an attribute under the name `name`. A recipe may read the outputs of other builds, such
+/// as a generated list of files. If accepted outputs are missing, downloads them and judges again.
+fn judge_attribute(
+    call: &Call,
+    trust: &TrustState,
+    project: &Project,
+    attribute: &str,
+    name: &str,
+) -> Result<JudgedPackage> {
+    let package = evaluate_and_judge(call, trust, project, attribute, name)?;
+    if package.status() != Status::Unknown || call.request.offline {
+        return Ok(package);
+    }
+
+    match call.fetch_reads(project, attribute) {
+        Ok(_) => {}
+        Err(Error::Interrupted) => return Err(Error::Interrupted),
+        // If a download fails, the package merely stays without a verdict.
+        Err(error) => debug!(error = without_urls(&error), "cannot download what a recipe reads"),
+    }
+    evaluate_and_judge(call, trust, project, attribute, name)
+}
+
+fn evaluate_and_judge(
+    call: &Call,
+    trust: &TrustState,
+    project: &Project,
+    attribute: &str,
+    name: &str,
+) -> Result<JudgedPackage> {
+    let (directory, evaluation) = match call.evaluate(project, Some(attribute), Mode::Build) {
+        Err(Error::Project(ProjectError::NotFetched(needed))) => {
+            (call.project_path(project, false)?, *needed)
+        }
+        evaluated => evaluated?,
+    };
+    JudgedPackage::new(trust, name.into(), directory, evaluation)
+}
+
+/// The search for the recipe that has produced an installed program or a pinned tool.
+struct RecipeSearch<'s> {
+    call: &'s Call,
+    trust: &'s TrustState,
+    command: &'s str,
+    program: &'s Installed,
+}
+
+impl RecipeSearch<'_> {
+    fn find(&self) -> Result<Option<JudgedPackage>> {
+        let machine = &self.call.machine;
+        let from = &self.program.from;
+        let name = PackageName::from_installed(self.program)?;
+
+        if let PackageName::Link(author) = &name {
+            let call = &self.call.trusting(author)?;
+            let trust = &call.judgement(&machine.store()?, None)?;
+            let with_author = RecipeSearch { call, trust, ..*self };
+            return with_author.in_project(&from.into(), &author.reference().to_string());
+        }
+        if let Some(trail) = Trail::read(machine.home(), self.program)
+            && let Some(basis) = &trail.basis
+        {
+            return self.in_signed_set(basis);
+        }
+
+        let found = self.in_project(&from.into(), &from.attribute)?;
+        let is_from_project = from.file.as_ref().is_some_and(|file| !machine.is_set(file));
+        if found.is_some() || is_from_project || !matches!(name, PackageName::Attribute(_)) {
+            return Ok(found);
+        }
+        self.in_other_sets()
+    }
+
+    /// Tries the group's sets and then the built-in set, because the set from which the program was
+    /// installed may have been replaced since.
+    fn in_other_sets(&self) -> Result<Option<JudgedPackage>> {
+        let machine = &self.call.machine;
+        let sets = group_sets(self.call)?;
+        let builtin = machine.builtin.files.in_cache(machine.cache()).map_err(Error::from);
+
+        for directory in sets.iter().map(|set| self.call.set_directory(set)).chain([builtin]) {
+            let project = match directory {
+                Ok(directory) => Project::at(directory),
+                Err(Error::Interrupted) => return Err(Error::Interrupted),
+                Err(error) => {
+                    debug!(error = without_urls(&error), "cannot search a set for a recipe");
+                    continue;
+                }
+            };
+            if let Some(found) = self.in_project(&project, &self.program.from.attribute)? {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    fn in_project(&self, project: &Project, attribute: &str) -> Result<Option<JudgedPackage>> {
+        Ok(self.try_judge(project, attribute)?.filter(|package| self.is_recipe(package)))
+    }
+
+    /// Judges the recipe that the members' signed results name. The outputs that the recipe reads
+    /// may never have been downloaded, so an incomplete evaluation counts as a match too.
+    fn in_signed_set(&self, basis: &Basis) -> Result<Option<JudgedPackage>> {
+        let project = Project::at(self.call.set_place(&basis.set));
+        let Some(mut package) = self.try_judge(&project, &basis.name)? else { return Ok(None) };
+        if !package.evaluation.is_incomplete && !self.is_recipe(&package) {
+            return Ok(None);
+        }
+
+        package.listed_version = self.program.version.as_ref().map(Name::to_string);
+        Ok(Some(package))
+    }
+
+    /// Returns `None` if the attribute cannot be judged. A program can outlive its recipe, for
+    /// example when the user deletes the project, so the error is only logged.
+    fn try_judge(&self, project: &Project, attribute: &str) -> Result<Option<JudgedPackage>> {
+        let Self { call, trust, command, program } = *self;
+        match judge_attribute(call, trust, project, attribute, command) {
+            Ok(mut package) => {
+                package.installed = Some(program.nar);
+                Ok(Some(package))
+            }
+            Err(Error::Interrupted) => Err(Error::Interrupted),
+            Err(error) => {
+                debug!(command, error = without_urls(&error), "cannot judge a possible recipe");
+                Ok(None)
+            }
+        }
+    }
+
+    fn is_recipe(&self, package: &JudgedPackage) -> bool {
+        package.last_step().is_some_and(|last| last.may_give(&self.program.nar))
+    }
+}
