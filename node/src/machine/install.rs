@@ -1,6 +1,7 @@
 //! Installs programs, and pins the tools of projects.
 
 mod candidates;
+mod command_names;
 pub mod consent;
 mod entries;
 mod installing;

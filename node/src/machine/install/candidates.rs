@@ -1,4 +1,4 @@
-//! Evaluates the packages and the releases that may be installed.
+//! Evaluates the packages and the signed releases that may be installed.
 
 use std::{
     collections::BTreeMap,
@@ -10,10 +10,12 @@ use eval::{Evaluation, Mode, Root};
 use platform::paths::Real as _;
 use protocol::name::Name;
 use run::profile::Selection;
+use tracing::debug;
 
 use crate::machine::{
     AuthorLink, Call, Error, Found, InstallError, Project, Result, package_name::PackageName,
     project::locating::foreign_root, release::by_name::OpenedRelease, single_root,
+    votes::logging::without_urls,
 };
 
 /// Maximum length of an installed program's description, in characters.
@@ -31,7 +33,8 @@ pub(super) struct Candidate {
     pub(super) trusting: Option<Call>,
     /// The permissions that need no approval.
     pub(super) implied: Vec<Permission>,
-    /// `true` if the root comes from the members' entries, so that the evaluation has no derivations.
+    /// `true` if the root comes from the members' signed results. The evaluation then has no
+    /// derivations.
     pub(super) is_from_entries: bool,
 }
 
@@ -48,11 +51,19 @@ impl Candidate {
         self.trusting.as_ref()?.request.author.as_ref()
     }
 
+    /// Returns `true` if the program gets a permission without the user's approval.
+    pub(super) fn implies(&self, permission: &Permission) -> bool {
+        permission.is_current_directory()
+            || *permission == Permission::Env("HOME".into())
+            || self.implied.contains(permission)
+    }
+
     /// Returns the default command name, which is the name of the chosen program or, failing that,
-    /// the name of the release or the derivation.
+    /// the name of the signed release or the derivation.
     pub(super) fn name(&self) -> Name {
         let stem =
             self.from.program.as_ref().and_then(|path| Path::new(path).file_stem()?.to_str());
+        // A file name that is no valid name of a command leaves the choice to the package.
         let chosen = stem.and_then(|stem| Name::new(stem).ok());
         let released = self.release.as_ref().map(|found| found.release().name.clone());
         chosen.or(released).unwrap_or_else(|| self.root().name.clone())
@@ -79,6 +90,7 @@ impl Call {
         let Some(OpenedRelease { call, found }) = self.open_release(package)? else {
             return self.project_candidate(from);
         };
+
         match package {
             PackageName::ReleaseFile(path) => {
                 from.file = Some(canonical(path)?);
@@ -87,12 +99,13 @@ impl Call {
             PackageName::Link(author) => from.attribute = author.to_string(),
             PackageName::Attribute(_) | PackageName::Release(_) => {}
         }
+
         Ok(Candidate {
             from,
             directory: foreign_root().into(),
             evaluation: call.evaluate_release(&found, Mode::Build)?,
             release: Some(found),
-            trusting: matches!(package, PackageName::Link(_)).then_some(call),
+            trusting: if let PackageName::Link(_) = package { Some(call) } else { None },
             implied: Vec::new(),
             is_from_entries: false,
         })
@@ -106,7 +119,6 @@ impl Call {
     }
 
     pub(super) fn evaluated_candidate(&self, from: Selection) -> Result<Candidate> {
-        let builtin = from.file.is_none();
         let project = Project::from(&from);
         let (directory, evaluation) =
             self.evaluate(&project, Some(&from.attribute), Mode::Build)?;
@@ -114,7 +126,9 @@ impl Call {
             let packages = evaluation.roots.iter().map(|root| root.attribute.clone()).collect();
             InstallError::Several { packages, source: error.into() }
         })?;
-        let implied = if builtin { self.implied(&evaluation.roots[0])? } else { Vec::new() };
+
+        let implied =
+            if from.file.is_none() { self.implied(&evaluation.roots[0])? } else { Vec::new() };
         Ok(Candidate {
             from,
             directory,
@@ -126,26 +140,42 @@ impl Call {
         })
     }
 
-    /// Returns the settings files that the built-in package with this name reads. Those packages come
-    /// with Assize, but a group's set could name any file.
+    /// Returns the permissions for settings files that need no approval. The built-in packages come
+    /// with Assize, so their settings files are trusted. A group's set could name any file, so its
+    /// package gets only the files that the built-in package of the same name reads.
     pub(super) fn implied(&self, root: &Root) -> Result<Vec<Permission>> {
         let mut settings = Vec::from_iter(
             root.access.iter().filter(|permission| permission.settings().is_some()).cloned(),
         );
         if !settings.is_empty() && self.machine.group()?.is_some() {
-            let project = Project::at(self.machine.builtin.files.in_cache(self.machine.cache())?);
-            let listed = self.evaluate(
-                &project,
-                Some(&format!("{}.access.config", root.attribute)),
-                Mode::Json,
-            );
-            let json = listed.ok().and_then(|(_, evaluation)| evaluation.json).unwrap_or_default();
-            let known: Vec<&str> = serde_json::from_str(&json).unwrap_or_default();
+            let known = self.builtin_settings(&root.attribute)?;
             settings.retain(|permission| {
-                permission.settings().is_some_and(|name| known.contains(&name))
+                permission.settings().is_some_and(|name| known.iter().any(|known| known == name))
             });
         }
         Ok(settings)
+    }
+
+    /// Returns the names of the settings files that a built-in package reads. If the package cannot
+    /// be evaluated, returns no names, so that the user is asked about every file.
+    fn builtin_settings(&self, attribute: &str) -> Result<Vec<String>> {
+        let project = Project::at(self.machine.builtin.files.in_cache(self.machine.cache())?);
+        let field = format!("{attribute}.access.config");
+        let json = match self.evaluate(&project, Some(&field), Mode::Json) {
+            Ok((_, evaluation)) => evaluation.json,
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
+            Err(error) if error.is_missing() => None,
+            Err(error) => {
+                debug!(field, error = without_urls(&error), "cannot evaluate built-in settings");
+                None
+            }
+        };
+        let Some(json) = json else { return Ok(Vec::new()) };
+
+        Ok(serde_json::from_str(&json).unwrap_or_else(|error| {
+            debug!(field, %error, "the built-in settings are not a list of names");
+            Vec::new()
+        }))
     }
 }
 

@@ -1,4 +1,5 @@
-//! Decides what a user must agree to before commands come on their `PATH`, and remembers the answers.
+//! Decides what a user must agree to before commands come on their `PATH`, and remembers the
+//! answers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,11 +26,11 @@ struct Request {
     record: String,
 }
 
-/// The way in which commands reach the `PATH`. An approval holds for only one of them, because
-/// programs can write what a build file imports, but no pins.
+/// The way in which commands reach the `PATH`. An approval holds for only one route, because a
+/// sandboxed program can change the files that a build file imports, but not the pinned tools.
 #[derive(Clone, Copy)]
 pub(super) enum Route<'r> {
-    /// The pins in this directory.
+    /// The pinned tools of the project in this directory.
     Pins(&'r Path),
     Shell,
 }
@@ -39,7 +40,8 @@ impl Route<'_> {
         if let Self::Pins(directory) = self {
             return Ok(directory.into());
         }
-        // The directory of a set changes with each of its versions.
+        // The directory of a set changes with each of its versions, so the approvals for all sets
+        // are stored under the directory of the store.
         let own = from.file.as_deref().filter(|file| !machine.is_set(file));
         Ok(own.unwrap_or(machine.home()).real()?)
     }
@@ -80,12 +82,17 @@ impl Consent {
         if let Route::Pins(directory) = route {
             consent.0.insert(directory.into(), Vec::new());
         }
+
         for ((name, access), from) in plan.commands().zip(plan.selections()) {
             let requests = consent.0.entry(route.project(machine, from)?).or_default();
             let is_expected = is_typed(&from.attribute)
                 && (from.attribute == name.as_str() || find_command(name.as_str()).is_none());
-            let Request { question, record } = route.command(name, from);
-            requests.push(Request { question: question.filter(|_| !is_expected), record });
+            let mut command = route.command(name, from);
+            if is_expected {
+                command.question = None;
+            }
+
+            requests.push(command);
             requests.extend(access.iter().map(|permission| route.access(name, from, permission)));
         }
         Ok(consent)
@@ -99,7 +106,9 @@ impl Consent {
         attributes: &[String],
     ) -> Result<Self> {
         let mut typed = BTreeSet::from_iter(attributes.iter().map(String::as_str));
-        // The user may mean the package of the set, and not know of the build file.
+
+        // A user who types `jq` may mean the set's package, and not know that the project defines
+        // `jq` too. If the project's `jq` gives a command with another name, the user is asked.
         for ((name, _), from) in plan.commands().zip(plan.selections()) {
             let is_own = from.file.as_deref().is_some_and(|file| !call.machine.is_set(file));
             let is_surprise = is_own
@@ -110,6 +119,7 @@ impl Consent {
                 typed.remove(from.attribute.as_str());
             }
         }
+
         Self::new(&call.machine, Route::Shell, plan, |attribute| typed.contains(attribute))
     }
 

@@ -1,4 +1,5 @@
-//! Gets a program of the group by the members' entries for its name, without its set (SPEC §26.5).
+//! Gets a program of the group without downloading or evaluating its set (SPEC §26.5). The program
+//! is accepted on the members' signed results, which are the *entries* of their reports.
 
 use std::{sync::Arc, time::Instant};
 
@@ -49,8 +50,9 @@ impl Call {
         }))
     }
 
-    /// Returns `None` if the entries do not accept the package, or if its output does not arrive. The
-    /// whole graph then leads to the reason, or to a build.
+    /// Returns `None` if the entries do not accept the package, or if its output does not arrive.
+    /// The caller then evaluates the package, and either builds it or learns why it is not
+    /// accepted.
     #[doc(hidden)]
     pub fn download_by_entries(
         &self,
@@ -61,19 +63,23 @@ impl Call {
         if options.no_substitute || options.share {
             return Ok(None);
         }
+
         let Some(accepted) = self.accepted_by_entries(project, attribute)? else { return Ok(None) };
-        let (Some(root), Some(output), Ok(bill)) = (
-            details::to_root(&accepted.details, attribute),
-            accepted.output(),
-            serde_json::from_value(accepted.details.bill.clone()),
-        ) else {
-            return Ok(None);
+        let Some(root) = details::to_root(&accepted.details, attribute) else { return Ok(None) };
+        let Some(output) = accepted.output() else { return Ok(None) };
+        let bill = match serde_json::from_value(accepted.details.bill.clone()) {
+            Ok(bill) => bill,
+            Err(error) => {
+                debug!(attribute, kind = ?error.classify(), "cannot parse a signed bill");
+                return Ok(None);
+            }
         };
 
         let store = self.machine.store()?;
         if !store.contains(&output.nar) && !self.download_output(&store, &accepted, &root)? {
             return Ok(None);
         }
+
         let package = Package {
             label: label(&root),
             name: root.name.clone(),
@@ -92,33 +98,38 @@ impl Call {
         accepted: &Accepted,
         root: &Root,
     ) -> Result<bool> {
-        let (Some(output), Some(last), false) =
-            (accepted.output(), accepted.details.steps.last(), self.is_offline())
-        else {
+        let Some(output) = accepted.output() else { return Ok(false) };
+        let Some(last) = accepted.details.steps.last() else { return Ok(false) };
+        if self.is_offline() {
             return Ok(false);
-        };
+        }
+
         let shelf = Shelf::new(self, store);
         let suppliers = shelf.suppliers()?;
 
         let observer = self.machine.frontend.building(&[label(root)]);
-        let tell = |event: Event<'_>| observer.on_event(&root.derivation, event);
         let begun = Instant::now();
-        tell(Event::Began { name: &root.name, action: last.action, fetches: false });
+        observer.on_event(
+            &root.derivation,
+            Event::Began { name: &root.name, action: last.action, fetches: false },
+        );
 
         let wanted = [(output.nar, output.size)].into();
-        let downloaded = self.block_on(
-            suppliers.download(&wanted, |done, total| tell(Event::Substituting { done, total })),
-        );
+        let downloaded = self.block_on(suppliers.download(&wanted, |done, total| {
+            observer.on_event(&root.derivation, Event::Substituting { done, total })
+        }));
         if let Ok(Ok(())) = downloaded {
-            tell(Event::Substituted(begun.elapsed()));
+            observer.on_event(&root.derivation, Event::Substituted(begun.elapsed()));
         }
         observer.on_end();
 
         let Err(error) = downloaded? else { return Ok(true) };
         debug!(%error, "cannot download an accepted output");
+
         // A source that is only out of reach must not start a long build.
-        self.last_contact()
-            .and_then(|contact| contact.unreached())
-            .map_or(Ok(false), |error| Err(error.into()))
+        if let Some(unreached) = self.last_contact().and_then(|contact| contact.unreached()) {
+            return Err(unreached.into());
+        }
+        Ok(false)
     }
 }

@@ -7,6 +7,7 @@ use eval::Root;
 use protocol::name::Name;
 use run::profile::{Installed, Programs, Switch};
 use store::Store;
+use tracing::debug;
 
 use crate::machine::{
     BuildOptions, Call, Event, InstallPlan, Package, Project, Result,
@@ -18,6 +19,7 @@ use crate::machine::{
         setbacks::{Setbacks, concerns_all},
     },
     notice::Notice,
+    votes::logging::without_urls,
 };
 use crate::trails::Trail;
 
@@ -45,6 +47,7 @@ impl Call {
     ) -> Result<Switch> {
         let seen = plan.installed.clone();
         let (_store, programs) = self.build_programs(plan, options, setbacks)?;
+
         let profile = self.machine.profile()?;
         let switch = profile.install(&seen, programs)?;
         profile.remember_cache(self.machine.cache().directory());
@@ -66,15 +69,18 @@ impl Call {
         store: &Arc<Store>,
         building: &BuildOptions,
     ) -> Result<Package> {
-        let realise = |building: &BuildOptions| {
-            self.build_package(store, &candidate.directory, &candidate.evaluation, building)
+        let Candidate { directory, evaluation, release, .. } = candidate;
+        let Some(found) = release else {
+            return self.build_package(store, directory, evaluation, building);
         };
-        let Some(found) = &candidate.release else { return realise(building) };
-        let judged = self.judge_release(found, store, &candidate.evaluation, None)?;
+
+        let judged = self.judge_release(found, store, evaluation, None)?;
         self.machine.notify(Event::ReleaseJudged { label: &found.label(), judged: &judged });
-        let availability = match judged.resolution.is_complete() {
-            true => Availability::Accepted,
-            false => Availability::Unaccepted,
+
+        let availability = if judged.resolution.is_complete() {
+            Availability::Accepted
+        } else {
+            Availability::Unaccepted
         };
         let decision =
             supply::decide(&Situation::new(building.intent(Intent::Program), availability));
@@ -88,10 +94,14 @@ impl Call {
                 main,
             });
         }
-        // The substituter does not know the dissent that a file may contain.
+
+        // A release file may contain dissent that the store lacks. A download from peers would
+        // ignore that dissent, so the package is built instead.
         let no_substitute = building.no_substitute || found.file.is_some();
-        let package = realise(&BuildOptions { no_substitute, ..building.clone() })?;
-        found.check_output(package.nar).map(|()| package)
+        let building = BuildOptions { no_substitute, ..building.clone() };
+        let package = self.build_package(store, directory, evaluation, &building)?;
+        found.check_output(package.nar)?;
+        Ok(package)
     }
 
     /// Returns the steps on which [`Call::obtain`] has relied.
@@ -116,13 +126,15 @@ impl Call {
             .filter(|candidate| !candidate.is_from_entries)
             .map(|candidate| (candidate.directory.as_path(), &candidate.evaluation));
         let announced = self.announce_builds(&store, packages, options);
-        // Only a second look at each package shows which of them have caused the error.
+
+        // An error does not say which package has caused it. If the other packages may go on, the
+        // loop below announces each package separately.
         let is_announced = announced.is_ok();
-        let spares_others = matches!(setbacks, Setbacks::Collected(_))
+        let may_skip_packages = matches!(setbacks, Setbacks::Collected(_))
             && candidates.len() > 1
             && self.machine.group()?.is_some();
         let _node = match announced {
-            Err(error) if spares_others && !concerns_all(&error) => None,
+            Err(error) if may_skip_packages && !concerns_all(&error) => None,
             announced => announced?,
         };
 
@@ -135,16 +147,19 @@ impl Call {
             } else {
                 self.announce_builds(&store, package, options)
             };
+
             match announced.and_then(|_node| self.build_program(&store, &name, candidate, options))
             {
-                Ok(program) => _ = programs.insert(name, program),
+                Ok(program) => {
+                    programs.insert(name, program);
+                }
                 Err(error) => setbacks.take(self, &name, &from, error)?,
             }
         }
         Ok((store, programs))
     }
 
-    /// Gets the output of a candidate, by the members' entries if the plan has used those.
+    /// Gets the output of a candidate, by the members' signed results if the plan has used those.
     fn supply(
         &self,
         store: &Arc<Store>,
@@ -152,12 +167,6 @@ impl Call {
         candidate: &Candidate,
         options: &BuildOptions,
     ) -> Result<Supplied> {
-        let tell_gaps = |bill: &Bill| {
-            for gap in bill.contents().gaps {
-                self.machine.tell(Notice::SecurityGap { program: name, gap: &gap });
-            }
-        };
-
         if candidate.is_from_entries {
             // A dissent may have arrived while the user was reading the plan.
             let set = Project::at(&candidate.directory);
@@ -165,7 +174,7 @@ impl Call {
                 self.download_by_entries(&set, &candidate.from.attribute, options)?
             {
                 let Downloaded { package, root, bill, trail, .. } = downloaded;
-                tell_gaps(&bill);
+                self.report_security_gaps(name, &bill);
                 return Ok(Supplied { package, root, bill, trail: Some(trail) });
             }
 
@@ -179,12 +188,26 @@ impl Call {
         }
 
         let bill = saved_bills::from_evaluation(&candidate.evaluation, candidate.release.as_ref());
-        tell_gaps(&bill);
+        self.report_security_gaps(name, &bill);
         let call = candidate.trusting.as_ref().unwrap_or(self);
         let package = call.obtain(candidate, store, options)?;
-        // A local build stands without a valid policy. The next check then recovers the trail.
-        let trail = call.unattended().trail(candidate, store).ok();
+
+        // A local build needs no valid policy, but its trail does. If the trail is missing, the
+        // next check of the program recovers it.
+        let trail = match call.unattended().trail(candidate, store) {
+            Ok(trail) => Some(trail),
+            Err(error) => {
+                debug!(%name, error = without_urls(&error), "cannot record the steps of a program");
+                None
+            }
+        };
         Ok(Supplied { package, root: candidate.root().clone(), bill, trail })
+    }
+
+    fn report_security_gaps(&self, program: &Name, bill: &Bill) {
+        for gap in bill.contents().gaps {
+            self.machine.tell(Notice::SecurityGap { program, gap: &gap });
+        }
     }
 
     fn build_program(
@@ -206,6 +229,7 @@ impl Call {
         let program = Installed {
             from,
             description: description.as_deref().map(shorten),
+            // A generation can only record a version that is a valid name.
             version: release
                 .map(|found| found.published.release.version)
                 .or_else(|| Name::new(version?).ok()),
@@ -216,8 +240,11 @@ impl Call {
             access,
             memory: limits.memory,
         };
+
         saved_bills::save(&self.machine, &program, &bill)?;
-        trail.iter().try_for_each(|trail| trail.save(store.home(), &program))?;
+        if let Some(trail) = trail {
+            trail.save(store.home(), &program)?;
+        }
         Ok(program)
     }
 }

@@ -9,13 +9,14 @@ use crate::{
     tools::Tools,
 };
 
-/// Compares pins with the current set. A checkout needs no approval for this, because its own sets
-/// are neither downloaded nor evaluated.
+/// Compares the pinned tools with the current set. A checkout needs no approval for this, because
+/// its own sets are neither downloaded nor evaluated.
 pub fn find(call: &Call, tools: &Tools) -> Result<Vec<PackageChange>> {
     let is_of_group = tools.tools.values().any(|tool| tool.source.group.is_some());
     if call.for_results().latest_group()?.is_none() && is_of_group {
         return Err(ExtraError::InactiveTools.into());
     }
+
     let sets = ToolSets::new(call, tools.tools.values().map(|tool| tool.source.clone()).collect())?;
     let mut found = Vec::new();
     for (name, tool) in &tools.tools {
@@ -27,6 +28,7 @@ pub fn find(call: &Call, tools: &Tools) -> Result<Vec<PackageChange>> {
             call.machine.tell(Notice::DroppedTool(name));
             continue;
         }
+
         let package = call.current_package(&Project::at(sets.directory(&current)?), name)?;
         if package.differs_from(tool.version.as_ref(), tool.nar) {
             found.push(PackageChange {

@@ -1,7 +1,10 @@
 //! Finds the pinned commands that have left the `PATH`, or now start another program.
 //!
-//! An edit or a checkout can remove a pin, and a native command of the same name then runs without a
-//! sandbox. The store therefore remembers the commands of each project, as the user knows them.
+//! An edit or a checkout can remove a pinned tool, and a native command of the same name then runs
+//! without a sandbox. The store therefore remembers the commands of each project, as the user knows
+//! them.
+//!
+//! The shell hook calls these functions and must not fail, so they only log their errors.
 
 use std::{
     collections::BTreeMap,
@@ -13,9 +16,10 @@ use local::records::Records;
 use protocol::{id::NarHash, name::Name};
 use run::profile::{Programs, projects};
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 
 use crate::{
-    machine::{Machine, Result},
+    machine::{Machine, Result, votes::logging::without_urls},
     set_updates::{ChangeKind, PackageChange, Versions, compare_versions},
     tools::Tools,
 };
@@ -57,19 +61,27 @@ impl Commands {
     }
 
     fn from_generation(machine: &Machine, generation: &str) -> Option<Self> {
-        Some(machine.profile().ok()?.read(generation).ok()?.programs.into())
+        match machine.profile().and_then(|profile| Ok(profile.read(generation)?)) {
+            Ok(generation) => Some(generation.programs.into()),
+            Err(error) => {
+                debug!(error = without_urls(&error), "cannot read the commands of a project");
+                None
+            }
+        }
     }
 
     /// Returns the commands that `new` lacks, or for which it has another program.
     pub fn changes(&self, new: &Self) -> Vec<PackageChange> {
-        let [before, after]: [Versions; 2] = [self, new].map(|Self(builds)| {
-            let versions = builds.values().map(|build| build.version.as_ref().map(Name::to_string));
-            builds.keys().cloned().zip(versions).collect()
+        let mut changes = compare_versions(&self.versions(), &new.versions(), |name| {
+            self.0[name].nar != new.0[name].nar
         });
-        let mut changes =
-            compare_versions(&before, &after, |name| self.0[name].nar != new.0[name].nar);
         changes.retain(|package| package.change != ChangeKind::Added);
         changes
+    }
+
+    fn versions(&self) -> Versions {
+        let versions = self.0.values().map(|build| build.version.as_ref().map(Name::to_string));
+        self.0.keys().cloned().zip(versions).collect()
     }
 }
 
@@ -79,13 +91,18 @@ fn records(machine: &Machine) -> Records {
 
 /// Returns the project to which a directory of commands belongs, if the current directory is in it.
 pub fn enclosing_project(bin: &Path) -> Option<PathBuf> {
+    // A current directory that has been deleted is in no project.
     let here = env::current_dir().ok()?;
     here.ancestors().find(|directory| projects::is_bin_of(bin, directory)).map(Path::to_owned)
 }
 
 /// Returns the known commands of the current directory, with the key of their record.
 fn nearest(machine: &Machine) -> Option<(String, Known)> {
-    let mut all = records(machine).read_or_discard::<Known>().ok()?;
+    let mut all = records(machine)
+        .read_or_discard::<Known>()
+        .inspect_err(|error| debug!(%error, "cannot read the known commands of projects"))
+        .ok()?;
+
     let here = env::current_dir().ok()?;
     here.ancestors().find_map(|directory| all.remove_entry(&*directory.to_string_lossy()))
 }
@@ -103,14 +120,19 @@ pub fn take(
     tools: Option<&Tools>,
     is_requested: impl Fn(&str, bool) -> bool,
 ) -> Vec<PackageChange> {
-    let read = |tools: &Tools| Commands::from_generation(machine, &tools.generation());
-    let Some(commands) = tools.map_or(Some(Commands::default()), read) else { return Vec::new() };
+    let commands = match tools {
+        Some(tools) => Commands::from_generation(machine, &tools.generation()),
+        None => Some(Commands::default()),
+    };
+    let Some(commands) = commands else { return Vec::new() };
+
     let project = tools.map(|tools| tools.directory.to_string_lossy().into_owned());
     let (key, known) = nearest(machine).unzip();
     let Known { commands: old, is_requested: was_requested } = known.unwrap_or_default();
     if key == project && old == commands {
         return Vec::new();
     }
+
     let all_changes = old.changes(&commands);
     let has_changes = !all_changes.is_empty();
     let changes = Vec::from_iter(all_changes.into_iter().filter(|command| {
@@ -118,13 +140,18 @@ pub fn take(
     }));
     let new =
         Known { commands, is_requested: changes.is_empty() && (has_changes || was_requested) };
-    // New pins may hide those of a directory above, which still apply elsewhere.
+
+    // A nested project hides the pinned tools of a directory above. Those tools still apply
+    // outside the nested project, so their record stays.
     let gone = key.filter(|key| tools.is_none_or(|tools| !tools.directory.starts_with(key)));
-    // On a full disk, the changes are reported again.
-    let _ = records(machine).change(|all| {
+    let saved = records(machine).change(|all| {
         all.retain(|key, _| Some(key) != gone.as_ref() && Path::new(key).exists());
         all.extend(project.map(|project| (project, new)));
     });
+    if let Err(error) = saved {
+        // On a full disk, for example, the next call merely reports the same changes again.
+        debug!(%error, "cannot remember the commands of a project");
+    }
     changes
 }
 

@@ -1,5 +1,8 @@
-//! Pins the tools of a project, and makes their generation. Between the plan and its application, the
-//! user approves what is new. A generation then needs neither votes nor a network.
+//! Pins the tools of a project, and makes their generation. Between the plan and its application,
+//! the user approves what is new. A generation then needs neither votes nor a network.
+
+mod lookup;
+mod sources;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,12 +14,14 @@ use access::Access;
 use eval::BUILD_FILE;
 use platform::paths::Real as _;
 use protocol::name::Name;
-use run::profile::{CURRENT, Installed, Programs};
+use run::profile::{Installed, Profile, Programs};
+use tracing::debug;
 
+pub use self::lookup::{active, pinned, started_by};
 use super::setbacks::Setbacks;
 use crate::{
     machine::{
-        BuildOptions, Call, InstallPlan, Machine, Project, Result,
+        BuildOptions, Call, InstallPlan, Machine, Result,
         error::extra::ExtraError,
         install::{
             consent::{Consent, Route, access_question, approvals},
@@ -25,16 +30,13 @@ use crate::{
         },
         notice::Notice,
         package_name::PackageName,
-        votes::{
-            listings::{Listing, Place},
-            programs,
-        },
+        votes::{listings::Listing, logging::without_urls, programs},
     },
     set_updates::{ChangeKind, PackageChange, Versions, compare_versions},
-    tools::{FILE, Fault, Source, Stored, Tool, Tools, declared, files, nearest, worktrees},
+    tools::{FILE, Source, Stored, Tool, Tools, declared, files, nearest, worktrees},
 };
 
-/// The changes to the pins that the user has asked for.
+/// The changes to the pinned tools that the user has asked for.
 #[derive(Default)]
 pub struct Changes {
     /// The tools, each as `NAME` or as `NAME@VERSION`.
@@ -52,16 +54,17 @@ impl Changes {
 
     /// Returns `true` if the user has asked to remove or move this tool.
     pub fn covers(&self, attribute: &str, is_removed: bool) -> bool {
-        match is_removed {
-            true => self.remove.iter().any(|name| name == attribute),
-            false => self.update || self.named().contains_key(attribute),
+        if is_removed {
+            self.remove.iter().any(|name| name == attribute)
+        } else {
+            self.update || self.named().contains_key(attribute)
         }
     }
 
     /// Returns the version that the user has asked for, if any, for each tool in `add`.
     fn named(&self) -> BTreeMap<&str, Option<&str>> {
         let split = self.add.iter().map(|text| match text.rsplit_once('@') {
-            // A quoted attribute may contain that character.
+            // In a quoted attribute such as `"a@b"`, the `@` does not begin a version.
             Some((name, version)) if !name.is_empty() && !version.contains('"') => {
                 (name, Some(version))
             }
@@ -71,12 +74,12 @@ impl Changes {
     }
 }
 
-/// The new pins with their packages, before anything is downloaded or written.
+/// The new pinned tools with their packages, before anything is downloaded or written.
 pub struct Plan {
     /// The requests that the user has not approved yet, each as a line.
     pub requests: BTreeSet<String>,
     old: Option<Stored>,
-    /// The pins that stay.
+    /// The pinned tools that stay.
     tools: Tools,
     /// The source of each tool, including those whose builds are not known yet.
     sources: BTreeMap<String, Source>,
@@ -101,11 +104,17 @@ fn own_checkout() -> Option<PathBuf> {
     nearest(".git").filter(|top| env::home_dir().is_none_or(|home| !home.starts_with(top)))
 }
 
-/// Returns the pins to change. A checkout gets its own, even if a directory above it has some.
+/// Returns the pinned tools to change. A tool that is added inside a Git checkout belongs to that
+/// checkout, even if a directory above it has pinned tools too.
 pub fn find(changes: &Changes) -> io::Result<Option<Stored>> {
-    let checkout = own_checkout().filter(|_| !changes.add.is_empty());
-    let is_own = |old: &Stored| checkout.is_none_or(|top| old.tools.directory.starts_with(top));
-    Ok(Stored::find()?.filter(is_own))
+    let Some(old) = Stored::find()? else { return Ok(None) };
+    if !changes.add.is_empty()
+        && let Some(checkout) = own_checkout()
+        && !old.tools.directory.starts_with(checkout)
+    {
+        return Ok(None);
+    }
+    Ok(Some(old))
 }
 
 pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan> {
@@ -125,30 +134,19 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
             access: BTreeMap::new(),
         },
     };
-    let sources = choose_sources(call, &sets, old.as_ref(), changes, &mut tools)?;
+    let sources = sources::choose(call, &sets, old.as_ref(), changes, &mut tools)?;
     let kept = kept_programs(call, &sets, &tools)?;
 
-    let mut foreign_sets = Vec::new();
-    let mut install = InstallPlan::default();
-    let mut missing = Vec::from_iter(
-        sources
-            .iter()
-            .filter(|(name, _)| kept.values().all(|program| program.from.attribute != **name)),
-    );
-    while let Some(&(_, source)) = missing.first() {
-        let names = missing.extract_if(.., |(_, other)| other.set.nar == source.set.nar);
-        let root = sets.directory(source)?;
-        let request = sets.request(&source.set)?;
-        let names = names.map(|(name, _)| name);
-        call.plan_tools(&mut install, &root, names, request.is_none(), &kept)?;
-        foreign_sets.extend(request);
-    }
+    let MissingTools { install, set_requests } = plan_missing_tools(call, &sets, &sources, &kept)?;
 
     let named = changes.named();
-    let is_typed = |attribute: &str| named.contains_key(attribute);
     let route = Route::Pins(&tools.directory);
-    let mut consent = Consent::new(&call.machine, route, &install, is_typed)?;
-    foreign_sets.into_iter().for_each(|request| consent.add(&tools.directory, request));
+    let mut consent =
+        Consent::new(&call.machine, route, &install, |attribute| named.contains_key(attribute))?;
+    for request in set_requests {
+        consent.add(&tools.directory, request);
+    }
+
     for (command, access) in &tools.access {
         if !kept.contains_key(command) && install.commands().all(|(name, _)| name != command) {
             call.machine.tell(Notice::AccessWithoutTool(command));
@@ -163,49 +161,38 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
     Ok(Plan { requests, old, tools, sources, kept, install, consent })
 }
 
-/// Returns the source of each tool that the project will pin. Leaves in `tools` those that stay.
-fn choose_sources(
+/// The tools that no earlier generation of the project has.
+struct MissingTools {
+    install: InstallPlan,
+    /// The requests to approve the sets that the user does not trust anyway.
+    set_requests: Vec<String>,
+}
+
+/// Evaluates the tools that are not `kept`, one set after another.
+fn plan_missing_tools(
     call: &Call,
     sets: &ToolSets<'_>,
-    old: Option<&Stored>,
-    changes: &Changes,
-    tools: &mut Tools,
-) -> Result<BTreeMap<String, Source>> {
-    let conflicts = old.map(|old| old.conflicts.clone()).unwrap_or_default();
-    let named = changes.named();
-    let mut names = BTreeSet::from_iter(tools.tools.keys().chain(conflicts.keys()).cloned());
-    let moves_all = changes.update && named.keys().all(|name| !names.contains(*name));
-    names.extend(named.keys().map(ToString::to_string));
-    if let Some(name) = changes.remove.iter().find(|name| !names.remove(*name)) {
-        return Err(ExtraError::NotPinned(name.clone()).into());
+    sources: &BTreeMap<String, Source>,
+    kept: &Programs,
+) -> Result<MissingTools> {
+    let mut set_requests = Vec::new();
+    let mut install = InstallPlan::default();
+    let mut missing = Vec::from_iter(
+        sources
+            .iter()
+            .filter(|(name, _)| kept.values().all(|program| program.from.attribute != **name)),
+    );
+
+    while let Some(&(_, source)) = missing.first() {
+        let names = missing.extract_if(.., |(_, other)| other.set.nar == source.set.nar);
+        let root = sets.directory(source)?;
+        let request = sets.request(&source.set)?;
+        let names = names.map(|(name, _)| name);
+        call.plan_tools(&mut install, &root, names, request.is_none(), kept)?;
+        set_requests.extend(request);
     }
-    tools.tools.retain(|name, _| names.contains(name));
-    let mut sources = BTreeMap::new();
-    for name in names {
-        let source = match (named.get(name.as_str()), tools.tools.get_mut(&name)) {
-            (Some(Some(version)), _) => sets.with_version(&name, version)?,
-            (Some(None), _) if changes.update => sets.current()?,
-            (None, Some(tool)) if moves_all && !sets.has(&sets.current()?, &name)? => {
-                call.machine.tell(Notice::DroppedTool(&name));
-                tool.source = sets.with_current_link(&tool.source)?;
-                sources.insert(name, tool.source.clone());
-                continue;
-            }
-            _ if moves_all => sets.current()?,
-            (_, Some(tool)) => {
-                sources.insert(name, tool.source.clone());
-                continue;
-            }
-            // The error lists all conflicts, because one command must settle them together.
-            _ if conflicts.contains_key(&name) => {
-                return Err(io::Error::from(Fault::Conflicts(conflicts)).into());
-            }
-            _ => sets.for_new_tool(&name)?,
-        };
-        tools.tools.remove(&name);
-        sources.insert(name, source);
-    }
-    Ok(sources)
+
+    Ok(MissingTools { install, set_requests })
 }
 
 /// Returns the programs of `tools` that the project has already got, in any of its worktrees.
@@ -213,6 +200,7 @@ fn kept_programs(call: &Call, sets: &ToolSets<'_>, tools: &Tools) -> Result<Prog
     let profile = call.machine.profile()?;
     let projects = worktrees::counterparts(&tools.directory);
     let sources = tools.tools.values().map(|tool| (tool.source.set.nar, &tool.source));
+
     let mut kept = Programs::new();
     for (nar, source) in BTreeMap::from_iter(sources) {
         let root = sets.directory(source)?;
@@ -220,7 +208,7 @@ fn kept_programs(call: &Call, sets: &ToolSets<'_>, tools: &Tools) -> Result<Prog
             let earlier = profile.earlier_programs(project, &root)?;
             kept.extend(earlier.into_iter().filter(|(_, program)| {
                 tools.tools.get(&program.from.attribute).is_some_and(|tool| {
-                    tool.source.set.nar == nar && *tool == pin(program, &tool.source)
+                    tool.source.set.nar == nar && *tool == pinned_tool(program, &tool.source)
                 })
             }));
         }
@@ -228,56 +216,81 @@ fn kept_programs(call: &Call, sets: &ToolSets<'_>, tools: &Tools) -> Result<Prog
     Ok(kept)
 }
 
-/// Gets the programs, grants the requests, and writes the pins if they have changed.
+/// Gets the programs, grants the requests, and writes the pinned tools if they have changed.
 pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Applied> {
     let Plan { old, mut tools, sources, kept, install, consent, .. } = plan;
     let (_store, mut programs) = call.build_programs(install, options, &mut Setbacks::Fatal)?;
     for program in programs.values() {
         let name = &program.from.attribute;
-        let found = pin(program, &sources[name]);
+        let found = pinned_tool(program, &sources[name]);
         let pinned = tools.tools.entry(name.clone()).or_insert(found.clone());
         if *pinned != found {
-            let [pinned, found] = [pinned, &found].map(|tool| match &tool.version {
-                Some(version) => format!("{version} ({})", tool.nar),
-                None => tool.nar.to_string(),
-            });
-            return Err(ExtraError::OtherTool { name: name.clone(), pinned, found }.into());
+            return Err(ExtraError::OtherTool {
+                name: name.clone(),
+                pinned: describe_build(pinned),
+                found: describe_build(&found),
+            }
+            .into());
         }
     }
+
     warn_of_faults(call, &kept);
     programs.extend(kept);
+
     let profile = call.machine.profile()?;
+    // `into_tools` fails during an unfinished merge, whose files must be written in any case.
     let is_stored =
         old.clone().and_then(|old| old.into_tools().ok()).is_some_and(|old| old == tools);
     let before = match &old {
         Some(old) if !is_stored => old.tools.tools.clone(),
-        // A colleague has changed the pins, or this is another branch.
+        // A colleague has changed the pinned tools, or this is another branch.
         Some(_) if active(&call.machine, &tools).is_none() => {
-            let last = profile.last_programs(&tools.directory)?.into_values();
-            let pins = last.filter_map(|program| {
-                let tool = pin(&program, sources.get(&program.from.attribute)?);
-                Some((program.from.attribute, tool))
-            });
-            pins.collect()
+            last_used_tools(&profile, &tools.directory, &sources)?
         }
         _ => BTreeMap::new(),
     };
+
     consent.grant(&call.machine)?;
     profile.keep(&tools.directory, &tools.generation(), programs)?;
     profile.declare(&tools.generation(), &tools.access)?;
     profile.remember_cache(call.machine.cache().directory());
+
     let written = if is_stored { Vec::new() } else { files::write(&tools, old.as_ref())? };
     Ok(Applied { moved: moved_tools(&before, &tools.tools), tools, written })
 }
 
+fn describe_build(tool: &Tool) -> String {
+    match &tool.version {
+        Some(version) => format!("{version} ({})", tool.nar),
+        None => tool.nar.to_string(),
+    }
+}
+
+/// Returns the builds that the project's last generation has for the tools in `sources`.
+fn last_used_tools(
+    profile: &Profile,
+    project: &Path,
+    sources: &BTreeMap<String, Source>,
+) -> Result<BTreeMap<String, Tool>> {
+    let mut tools = BTreeMap::new();
+    for program in profile.last_programs(project)?.values() {
+        if let Some(source) = sources.get(&program.from.attribute) {
+            tools.insert(program.from.attribute.clone(), pinned_tool(program, source));
+        }
+    }
+    Ok(tools)
+}
+
 fn moved_tools(old: &BTreeMap<String, Tool>, new: &BTreeMap<String, Tool>) -> Vec<PackageChange> {
-    let [before, after]: [Versions; 2] = [old, new].map(|tools| {
-        let versions = tools.values().map(|tool| tool.version.as_ref().map(ToString::to_string));
-        tools.keys().cloned().zip(versions).collect()
-    });
-    let mut changes = compare_versions(&before, &after, |name| old[name].nar != new[name].nar);
+    let mut changes =
+        compare_versions(&versions(old), &versions(new), |name| old[name].nar != new[name].nar);
     changes.retain(|package| package.change == ChangeKind::Changed);
     changes
+}
+
+fn versions(tools: &BTreeMap<String, Tool>) -> Versions {
+    let versions = tools.values().map(|tool| tool.version.as_ref().map(ToString::to_string));
+    tools.keys().cloned().zip(versions).collect()
 }
 
 /// Changes the access that a project declares for one of its active tools. The user has typed the
@@ -309,67 +322,34 @@ pub fn forget(machine: &Machine, project: &Path) -> Result<()> {
     Ok(machine.profile()?.forget_projects(|directory| all.iter().any(|own| own == directory))?)
 }
 
-/// Returns the nearest directory with pins, and that with a build file unless it is further up.
+/// Returns the nearest directory with a build file, and then the nearest one with pinned tools. A
+/// build file above the pinned tools belongs to another project, and is left out.
 pub fn nearest_projects() -> Vec<PathBuf> {
     let pinned = nearest(FILE);
-    let is_inside = |built: &PathBuf| pinned.as_ref().is_none_or(|top| built.starts_with(top));
-    Vec::from_iter(nearest(BUILD_FILE).filter(is_inside).into_iter().chain(pinned))
-}
-
-/// Returns the directory of the commands, if the user has approved these tools and has them.
-pub fn active(machine: &Machine, tools: &Tools) -> Option<PathBuf> {
-    let bin = store::roots::directory(machine.home()).join(tools.generation()).join("bin");
-    (bin.is_dir() && machine.create_home().is_ok()).then_some(bin)
-}
-
-/// Returns the program that a command starts: a pinned one, or else an installed one.
-pub fn started_by(machine: &Machine, command: &str) -> Option<Installed> {
-    let tools = Tools::find().ok().flatten().filter(|tools| active(machine, tools).is_some());
-    let mut generations = tools.map(|tools| tools.generation()).into_iter().chain([CURRENT.into()]);
-    let profile = machine.profile().ok()?;
-    let command = command.parse().ok()?;
-    generations.find_map(|generation| {
-        profile.command(&generation, &command).ok().map(|(_, program)| program)
-    })
-}
-
-/// Returns the program that the current directory pins under this name, if the user has approved it.
-pub fn pinned(machine: &Machine, project: &Project, name: &str) -> Result<Option<Installed>> {
-    if project.is_named() {
-        return Ok(None);
-    }
-    let tools = Tools::find().inspect_err(|error| machine.tell(Notice::UnreadablePins(error)));
-    let Ok(Some(tools)) = tools else { return Ok(None) };
-    if active(machine, &tools).is_none() {
-        if tools.tools.contains_key(name) {
-            machine.tell(Notice::InactivePin { tool: name, file: &tools.path() });
-        }
-        return Ok(None);
-    }
-    let mut programs = machine.profile()?.read(&tools.generation())?.programs;
-    Ok(programs
-        .remove(name)
-        .or_else(|| programs.into_values().find(|program| program.from.attribute == name)))
+    let built = nearest(BUILD_FILE)
+        .filter(|built| pinned.as_ref().is_none_or(|top| built.starts_with(top)));
+    built.into_iter().chain(pinned).collect()
 }
 
 /// Warns of the pinned programs whose bytes are not accepted, as far as the store knows.
 pub fn warn_of_faults(call: &Call, pinned: &Programs) {
-    let listing = |(name, program): (&Name, &Installed)| Listing {
-        name: name.to_string(),
-        place: Place::Pinned(program.clone()),
-    };
-    programs::warn(call, pinned.iter().map(listing));
+    programs::warn(call, pinned.iter().map(|(name, program)| Listing::pinned(name, program)));
 }
 
-/// Returns `true` if the user has approved the project, and its sets may be downloaded and evaluated
-/// without a question.
+/// Returns `true` if the user has approved the project, and its sets may be downloaded and
+/// evaluated without a question.
 pub fn is_trusted(call: &Call, tools: &Tools) -> Result<bool> {
     let approved = approvals(&call.machine, &tools.directory)?;
     if approved.is_empty() {
         return Ok(false);
     }
-    // A colleague may have pinned a set that this store has not heard of yet.
-    let _ = call.for_results().latest_group();
+
+    // A colleague may have pinned tools from a set that this store has not heard of yet. If the
+    // group cannot be updated, such a set merely needs an approval.
+    if let Err(error) = call.for_results().latest_group() {
+        debug!(error = without_urls(&error), "cannot update the group");
+    }
+
     let sets = ToolSets::new(call, Vec::new())?;
     let pinned = tools.tools.values().map(|tool| (tool.source.set.nar, &tool.source.set));
     for set in BTreeMap::from_iter(pinned).into_values() {
@@ -380,6 +360,6 @@ pub fn is_trusted(call: &Call, tools: &Tools) -> Result<bool> {
     Ok(true)
 }
 
-fn pin(program: &Installed, source: &Source) -> Tool {
+fn pinned_tool(program: &Installed, source: &Source) -> Tool {
     Tool { version: program.version.clone(), nar: program.nar, source: source.clone() }
 }

@@ -7,12 +7,13 @@ use access::Permission;
 use eval::{BUILD_FILE, Mode, Root};
 use platform::shell::find_command;
 use protocol::name::Name;
-use run::profile::{Installed, ProfileError, Programs, Selection};
+use run::profile::{ProfileError, Programs, Selection};
 
 use crate::machine::{
     AuthorLink, Call, Event, InstallError, Project, Result,
     install::{
         candidates::{Candidate, Candidates, canonical, shorten},
+        command_names,
         setbacks::Setbacks,
     },
     notice::{HiddenCommand, Notice},
@@ -23,7 +24,7 @@ use crate::machine::{
 /// The programs to install.
 #[derive(Debug, Clone, Default)]
 pub struct InstallRequest {
-    /// Packages, releases, release files or addresses of releases.
+    /// Packages, signed releases, release files or links to signed releases.
     pub attributes: Vec<String>,
     /// See [`Project::file`]. The default is the built-in packages, never the current directory.
     pub file: Option<PathBuf>,
@@ -57,16 +58,11 @@ impl InstallPlan {
     pub fn commands(&self) -> impl Iterator<Item = (&Name, Vec<&Permission>)> {
         self.candidates.iter().map(|(name, candidate)| {
             let old = self.installed.get(name);
-
-            let is_implied = |permission: &Permission| {
-                permission.is_current_directory()
-                    || *permission == Permission::Env("HOME".into())
-                    || candidate.implied.contains(permission)
-            };
-            let is_new = |permission: &&Permission| {
-                !is_implied(permission) && old.is_none_or(|old| !old.access.contains(permission))
-            };
-            (name, candidate.root().access.iter().filter(is_new).collect())
+            let new = candidate.root().access.iter().filter(|permission| {
+                let is_granted = old.is_some_and(|old| old.access.contains(permission));
+                !is_granted && !candidate.implies(permission)
+            });
+            (name, new.collect())
         })
     }
 }
@@ -74,11 +70,14 @@ impl InstallPlan {
 impl Call {
     pub fn plan_install(&self, request: &InstallRequest) -> Result<InstallPlan> {
         let installed = self.machine.profile()?.programs()?;
+
         let mut candidates = Candidates::new();
         for attribute in &request.attributes {
             let candidate = self.requested_candidate(request, attribute)?;
+            let has_group = self.machine.group()?.is_some();
             let name =
-                request.command_name(&candidate, &installed, self.machine.group()?.is_some())?;
+                command_names::choose(request.name.as_ref(), &candidate, &installed, has_group)?;
+
             candidate.add_to(&mut candidates, name.clone())?;
             if !installed.contains_key(&name) {
                 self.report_hidden_command(&name, attribute, candidates[&name].root())?;
@@ -89,6 +88,7 @@ impl Call {
 
     fn report_hidden_command(&self, name: &Name, attribute: &str, package: &Root) -> Result<()> {
         let Some(other) = find_command(name.as_str()) else { return Ok(()) };
+
         let bin = self.machine.profile()?.bin();
         let path = std::env::var_os("PATH").unwrap_or_default();
         self.machine.tell(Notice::HidesCommand(HiddenCommand {
@@ -116,6 +116,7 @@ impl Call {
         let installed = self.machine.profile()?.programs()?;
         let names =
             if names.is_empty() { installed.keys().cloned().collect() } else { names.to_vec() };
+
         let mut candidates = Candidates::new();
         for name in names {
             let old =
@@ -125,8 +126,11 @@ impl Call {
                 self.machine.notify(Event::NotUpgradable(&name));
                 continue;
             }
+
             match self.candidate(old.from.clone(), &package) {
-                Ok(candidate) => _ = candidates.insert(name, candidate),
+                Ok(candidate) => {
+                    candidates.insert(name, candidate);
+                }
                 Err(error) => setbacks.take(self, &name, &old.from, error).map_err(|error| {
                     InstallError::Upgrade {
                         name,
@@ -159,12 +163,7 @@ impl Call {
         }
 
         let (directory, evaluation) = self.evaluate(&project, Some(attribute), Mode::Build)?;
-        let is_release = directory == foreign_root();
-        let file = match self.group_tree(&directory) {
-            Some(_) => Some(directory.clone()),
-            None if is_release => None,
-            None => Some(self.project_path(&project, false)?),
-        };
+        let file = self.selected_file(&project, &directory)?;
         for Root { attribute, .. } in evaluation.roots {
             let root = project.root.clone();
             let package = PackageName::parse(&attribute, file.as_deref())?;
@@ -173,13 +172,27 @@ impl Call {
             if project.file.is_none() && self.machine.is_set(&directory) {
                 candidate.implied = self.implied(candidate.root())?;
             }
+
             let name = candidate.name();
             candidate.add_to(&mut plan.candidates, name)?;
         }
         Ok(())
     }
 
-    /// Adds packages of a pinned set to a plan. They are to join the programs in `kept`.
+    /// Returns the [`Selection::file`] for packages that [`Call::evaluate`] has found in
+    /// `directory`. A signed release has no file, because its name is enough to find it again.
+    fn selected_file(&self, project: &Project, directory: &Path) -> Result<Option<PathBuf>> {
+        if self.group_tree(directory).is_some() {
+            return Ok(Some(directory.into()));
+        }
+        if directory == foreign_root() {
+            return Ok(None);
+        }
+        Ok(Some(self.project_path(project, false)?))
+    }
+
+    /// Adds packages of one set to a plan. Fails if a command has the name of a program in `kept`.
+    /// Unless the set `is_trusted`, even the usual settings files of a package need an approval.
     pub(super) fn plan_tools<'a>(
         &self,
         plan: &mut InstallPlan,
@@ -194,6 +207,7 @@ impl Call {
             if is_trusted {
                 candidate.implied = self.implied(candidate.root())?;
             }
+
             let name = candidate.name();
             if kept.contains_key(&name) {
                 return Err(
@@ -206,60 +220,36 @@ impl Call {
     }
 
     fn requested_candidate(&self, request: &InstallRequest, attribute: &str) -> Result<Candidate> {
-        let mut file = request.file.as_deref().map(canonical).transpose()?;
-        if let Some(file) = file.as_mut().filter(|file| file.ends_with(BUILD_FILE)) {
-            file.pop();
-        }
-        let root = request.root.as_deref().map(canonical).transpose()?;
-        let from =
-            Selection { file, root, attribute: attribute.into(), program: request.program.clone() };
+        let from = request.selection(attribute)?;
         let package = PackageName::parse(attribute, request.file.as_deref())?;
-        // A path such as `./tool` keeps its own error, whose hint names that project.
-        let may_be_here = request.file.is_none()
+
+        // If the set lacks the package, the user may have meant the project in the current
+        // directory. A path such as `./tool` keeps its own error, whose hint names that project.
+        let may_mean_project = request.file.is_none()
             && matches!(package, PackageName::Attribute(_))
             && !attribute.contains('/')
             && Path::new(BUILD_FILE).exists();
-        self.candidate(from, &package).map_err(|error| match may_be_here && error.is_missing() {
-            true => InstallError::NotBuiltin(attribute.into()).into(),
-            false => error,
-        })
+        match self.candidate(from, &package) {
+            Err(error) if may_mean_project && error.is_missing() => {
+                Err(InstallError::NotBuiltin(attribute.into()).into())
+            }
+            candidate => candidate,
+        }
     }
 }
 
 impl InstallRequest {
-    /// Returns the command name. A project cannot shadow another command, such as `sudo`,
-    /// unless the user has typed that name.
-    fn command_name(
-        &self,
-        candidate: &Candidate,
-        installed: &Programs,
-        has_group: bool,
-    ) -> Result<Name> {
-        let from = &candidate.from;
-        let name = self.name.clone().unwrap_or_else(|| candidate.name());
-        let is_expected = self.name.is_some()
-            || from.file.is_none() && (!has_group || candidate.release.is_some())
-            || candidate.release.is_none()
-                && from.attribute.rsplit('.').next() == Some(name.as_str());
-        let is_same_package = |old: &Installed| match (candidate.author(), &candidate.release) {
-            (Some(new), _) => {
-                let link = old.from.attribute.parse::<AuthorLink>();
-                link.is_ok_and(|link| link.key == new.key && link.name == new.name)
-            }
-            (None, Some(found)) => old.from.attribute.split('@').next() == Some(&found.name()),
-            (None, None) => old.from.file == from.file && old.from.attribute == from.attribute,
-        };
-        match (installed.get(&name), find_command(name.as_str())) {
-            (Some(old), _) if !is_same_package(old) => {
-                Err(InstallError::Installed { name, from: old.from.clone().into() }.into())
-            }
-            (None, Some(other)) if !is_expected => Err(InstallError::WouldHide {
-                name,
-                attribute: from.attribute.clone(),
-                command: other,
-            }
-            .into()),
-            _ => Ok(name),
+    /// Returns the selection that a generation records. Its paths are canonical, and a project is
+    /// named by its directory, so that `tool` and `./tool/build.jsonnet` are the same project.
+    fn selection(&self, attribute: &str) -> Result<Selection> {
+        let mut file = self.file.as_deref().map(canonical).transpose()?;
+        if let Some(file) = &mut file
+            && file.ends_with(BUILD_FILE)
+        {
+            file.pop();
         }
+
+        let root = self.root.as_deref().map(canonical).transpose()?;
+        Ok(Selection { file, root, attribute: attribute.into(), program: self.program.clone() })
     }
 }

@@ -9,7 +9,7 @@ use eval::Evaluation;
 use exec::{Limits, Modules};
 use protocol::{id::NarHash, name::Name, output::Outputs, wrapper::Wrapper};
 use run::program::{self, ProgramError};
-use store::Store;
+use store::{Archive, Store};
 use trust::verdict::Outcome;
 
 use crate::machine::{
@@ -51,6 +51,7 @@ impl Call {
         let root = single_root(evaluation, "")?;
         let label = label(root);
         let realised = self.download_or_build(store, directory, evaluation, options)?;
+
         let outputs = realised.roots.get(&root.derivation).map(|(_, outputs)| outputs);
         let nar = choose_output(outputs.unwrap_or(&Outputs::new()), root.output.as_ref())?;
         Ok(Package { label, name: root.name.clone(), nar, main: root.main.clone() })
@@ -63,12 +64,14 @@ impl Call {
         let (node, _local) = self.node(store, Reach::Peers)?;
         let trust = self.judgement(store, None)?;
         let judged = self.judge_provenance(store, node, &trust, action)?;
+
         for (action, verdict) in
             judged.verdicts.iter().filter(|(_, verdict)| verdict.reasoning.alarm)
         {
             self.machine.notify(Event::Alarm { action, verdict });
         }
         self.machine.report_provenance(store, &trust, &judged)?;
+
         let Some(outputs) = &judged.outputs else {
             let is_disputed =
                 judged.open_verdicts().values().any(|verdict| verdict.outcome == Outcome::Disputed);
@@ -92,26 +95,20 @@ impl Call {
         let label = &package.label;
         store.check_nar(&package.nar)?;
         let archive = store.open_nar(&package.nar)?;
-        let programs = || program::executables(&archive);
-        let path = chosen.or(package.main.as_deref()).map(str::to_owned);
-        // If no executable is WebAssembly, that is the error, and choosing one would not help.
-        let is_wasm = |path: &String| {
-            program::resolve(&archive, path).is_ok_and(|(content, _)| content.starts_with(b"\0asm"))
+
+        let path = match chosen {
+            Some(path) => path.to_owned(),
+            None => main_program(package, &archive)?,
         };
-        let native = || programs().pop().filter(|_| !programs().iter().any(is_wasm));
-        let path = path
-            .or_else(|| program::guess(&archive, package.name.as_str()))
-            .or_else(native)
-            .ok_or_else(|| PackageError::NoMainProgram {
-                label: label.clone(),
-                programs: programs(),
-            })?;
         let (wasm, wrapper) = program::resolve(&archive, &path).map_err(|error| match error {
-            ProgramError::NoFile(_) => {
-                PackageError::NoProgram { label: label.clone(), error, programs: programs() }
-            }
+            ProgramError::NoFile(_) => PackageError::NoProgram {
+                label: label.clone(),
+                error,
+                programs: program::executables(&archive),
+            },
             source => PackageError::Program { label: label.clone(), source },
         })?;
+
         let compiling = self
             .machine
             .frontend
@@ -125,4 +122,28 @@ impl Call {
             .map_err(|source| PackageError::Module { label: label.clone(), source })?;
         Ok(Compiled { code, path, wrapper, module: Modules::hash(wasm) })
     }
+}
+
+/// Returns the path of the program that the package declares, or else of the likeliest one.
+fn main_program(package: &Package, archive: &Archive) -> Result<String> {
+    if let Some(path) =
+        package.main.clone().or_else(|| program::guess(archive, package.name.as_str()))
+    {
+        return Ok(path);
+    }
+
+    // If no executable is WebAssembly, asking the user to choose one would not help. Returning any
+    // of them leads to the error that explains the real problem.
+    let mut programs = program::executables(archive);
+    if !programs.iter().any(|path| is_wasm(archive, path))
+        && let Some(native) = programs.pop()
+    {
+        return Ok(native);
+    }
+    Err(PackageError::NoMainProgram { label: package.label.clone(), programs }.into())
+}
+
+/// Returns `true` if a path leads to a WebAssembly module, which a broken wrapper does not.
+fn is_wasm(archive: &Archive, path: &str) -> bool {
+    program::resolve(archive, path).is_ok_and(|(content, _)| content.starts_with(b"\0asm"))
 }

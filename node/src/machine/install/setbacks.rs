@@ -11,8 +11,9 @@ use crate::machine::{Call, Error, Result, error::extra::ExtraError};
 
 /// The treatment of the errors of single packages.
 pub enum Setbacks {
+    /// The first error ends the operation.
     Fatal,
-    /// The errors so far, by the commands that stay as they are.
+    /// The errors so far, keyed by the command that could not be upgraded.
     Collected(BTreeMap<Name, Error>),
 }
 
@@ -25,17 +26,13 @@ impl Setbacks {
         from: &Selection,
         error: Error,
     ) -> Result<()> {
-        match self {
-            Self::Collected(errors)
-                if !concerns_all(&error)
-                    && from.file.is_none()
-                    && call.machine.group()?.is_some() =>
-            {
-                errors.insert(name.clone(), error);
-                Ok(())
-            }
-            _ => Err(error),
+        let Self::Collected(errors) = self else { return Err(error) };
+        if concerns_all(&error) || from.file.is_some() || call.machine.group()?.is_none() {
+            return Err(error);
         }
+
+        errors.insert(name.clone(), error);
+        Ok(())
     }
 
     pub fn into_errors(self) -> BTreeMap<Name, Error> {

@@ -5,6 +5,7 @@ use std::{cell::OnceCell, path::PathBuf};
 use eval::Mode;
 use local::{builtin::unpack_released, tree::Tree};
 use protocol::{name::Name, output::Output};
+use tracing::debug;
 use trust::{date::Day, group::Document};
 
 use crate::{
@@ -12,6 +13,7 @@ use crate::{
         Call, Error, Project, Result,
         error::extra::{ExtraError, KnownVersions},
         group::{earlier_sets::DeliveredSets, updates::waiting_set},
+        votes::logging::without_urls,
     },
     release::PROJECT,
     sets::{self, Origin, Pin},
@@ -22,13 +24,17 @@ use crate::{
 pub(crate) struct ToolSets<'c> {
     call: &'c Call,
     group: Option<Document>,
-    /// The sources of the project's pins.
+    /// The sources of the project's pinned tools.
     pinned: Vec<Source>,
     current: OnceCell<Source>,
 }
 
 fn set_name() -> Name {
     "tools".parse().expect("the name is valid")
+}
+
+fn exact_source(set: Pin, group: Option<String>) -> Source {
+    Source { set, group, is_exact: true }
 }
 
 impl<'c> ToolSets<'c> {
@@ -46,10 +52,10 @@ impl<'c> ToolSets<'c> {
 
     /// Fails if the sets of this store would replace those of another group.
     fn check_group(&self) -> Result<()> {
-        match self.pinned.iter().any(|source| self.is_of_other_group(source)) {
-            true => Err(ExtraError::OtherGroup.into()),
-            false => Ok(()),
+        if self.pinned.iter().any(|source| self.is_of_other_group(source)) {
+            return Err(ExtraError::OtherGroup.into());
         }
+        Ok(())
     }
 
     /// Returns the project directory of a set. A set with a catalogue is downloaded only when it is
@@ -57,12 +63,14 @@ impl<'c> ToolSets<'c> {
     pub(crate) fn directory(&self, source: &Source) -> Result<PathBuf> {
         let place = self.call.set_place(&source.set.nar);
         if self.is_of_own_group(source) && self.group.as_ref().is_some_and(Document::has_results) {
-            // This gets the versions from before the store has joined, if the set is that old.
+            // The set may be older than this store's membership. The search then downloads the
+            // earlier versions of the group, in which `set_at` finds the set.
             self.find_delivered(|set| Ok(set.nar == source.set.nar))?;
             if self.call.set_at(&place)?.is_some_and(|set| set.catalogue().is_some()) {
                 return Ok(place);
             }
         }
+
         let tree = match self.call.pinned_set(&set_name(), &source.set) {
             Err(_) if self.is_of_other_group(source) => return Err(ExtraError::OtherGroup.into()),
             tree => tree?.path,
@@ -75,14 +83,16 @@ impl<'c> ToolSets<'c> {
         if let Some(current) = self.current.get() {
             return Ok(current.clone());
         }
+
         self.check_group()?;
         let set = match self.call.for_results().latest_group()?.filter(Document::has_results) {
             Some(group) => {
                 self.call.check_quorum(&self.call.machine.store()?)?;
-                self.pin(group.packages(attest::now()).archive())
+                self.locked_set(group.packages(attest::now()).archive())
             }
             None => self.call.pin_newest(&set_name(), &self.origin())?,
         };
+
         let source = Source { set, group: self.link()?, is_exact: false };
         Ok(self.current.get_or_init(|| source).clone())
     }
@@ -125,11 +135,12 @@ impl<'c> ToolSets<'c> {
     pub(crate) fn for_new_tool(&self, name: &str) -> Result<Source> {
         let mut followed = Vec::from_iter(self.pinned.iter().filter(|source| !source.is_exact));
         if followed.iter().any(|source| source.set.nar != followed[0].set.nar) {
-            let is_followed =
-                |set: &Pin| Ok(followed.iter().any(|source| source.set.nar == set.nar));
-            let newest = self.find_delivered(is_followed)?.set;
+            let newest = self
+                .find_delivered(|set| Ok(followed.iter().any(|source| source.set.nar == set.nar)))?
+                .set;
             followed.retain(|source| newest.as_ref().is_some_and(|set| set.nar == source.set.nar));
         }
+
         match followed.first() {
             Some(source) if self.is_of_other_group(source) || self.has(source, name)? => {
                 self.with_current_link(source)
@@ -142,90 +153,109 @@ impl<'c> ToolSets<'c> {
     pub(crate) fn with_version(&self, name: &str, version: &str) -> Result<Source> {
         self.check_group()?;
         let group = self.link()?;
-        let source = |set: &Pin| Source { set: set.clone(), group: group.clone(), is_exact: true };
-        let version_in = |source: &Source| {
-            let mut versions = self.call.versions(&self.directory(source)?, &[name.into()])?;
-            Ok::<_, Error>(versions.remove(name).flatten())
-        };
         let mut known = KnownVersions::default();
-        let mut has_version = |source: &Source| match version_in(source) {
-            Err(Error::Interrupted) => Err(Error::Interrupted),
-            Err(_) => {
-                known.is_partial = true;
-                Ok(false)
-            }
-            Ok(found) => {
-                let is_wanted = found.as_deref() == Some(version);
-                known.versions.extend(found.filter(|found| !known.versions.contains(found)));
-                Ok(is_wanted)
-            }
-        };
-        let search = self.find_delivered(|set| has_version(&source(set)))?;
-        if let Some(set) = &search.set {
-            return Ok(source(set));
+
+        let search = self.find_delivered(|set| {
+            self.has_version(&exact_source(set.clone(), group.clone()), name, version, &mut known)
+        })?;
+        if let Some(set) = search.set {
+            return Ok(exact_source(set, group));
         }
-        // A side of a merge may be from a set that nobody lists.
+
+        // After a merge, the version may come from a set that only the project's own files name.
         for pinned in &self.pinned {
-            if has_version(pinned)? {
+            if self.has_version(pinned, name, version, &mut known)? {
                 return Ok(Source { is_exact: true, ..self.with_current_link(pinned)? });
             }
         }
+
+        // No set has the version. The waiting set is read only to improve the error.
         known.is_partial |= !search.is_complete;
-        if let Some(waiting) = self.group.as_ref().and_then(waiting_set)
-            && let Ok(Some(found)) = version_in(&source(&self.pin(waiting.archive())))
-            && !known.versions.contains(&found)
-        {
-            known.waiting = Some((found, waiting.from));
+        if let Some(waiting) = self.group.as_ref().and_then(waiting_set) {
+            match self.version_in(&exact_source(self.locked_set(waiting.archive()), group), name) {
+                Ok(Some(found)) if !known.versions.contains(&found) => {
+                    known.waiting = Some((found, waiting.from))
+                }
+                Ok(_) => {}
+                Err(error) => debug!(error = without_urls(&error), "cannot read the waiting set"),
+            }
         }
         Err(ExtraError::NoVersion { name: name.into(), version: version.into(), known }.into())
     }
 
-    fn pin(&self, Output { nar, size }: Output) -> Pin {
+    /// Returns `true` if a set has this version of a tool. Records in `known` which version the set
+    /// has, or that the set cannot be read.
+    fn has_version(
+        &self,
+        source: &Source,
+        name: &str,
+        version: &str,
+        known: &mut KnownVersions,
+    ) -> Result<bool> {
+        match self.version_in(source, name) {
+            Ok(Some(found)) => {
+                let is_wanted = found == version;
+                if !known.versions.contains(&found) {
+                    known.versions.push(found);
+                }
+                Ok(is_wanted)
+            }
+            Ok(None) => Ok(false),
+            Err(Error::Interrupted) => Err(Error::Interrupted),
+            Err(error) => {
+                debug!(name, error = without_urls(&error), "cannot read the version in a set");
+                known.is_partial = true;
+                Ok(false)
+            }
+        }
+    }
+
+    fn version_in(&self, source: &Source, name: &str) -> Result<Option<String>> {
+        let mut versions = self.call.versions(&self.directory(source)?, &[name.into()])?;
+        Ok(versions.remove(name).flatten())
+    }
+
+    fn locked_set(&self, Output { nar, size }: Output) -> Pin {
         Pin { origin: self.origin(), version: None, locations: Vec::new(), nar, size }
     }
 
-    /// Searches the sets that the group has delivered, or else the built-in ones, from the newest on.
+    /// Searches the sets that the group has delivered, or else the built-in ones, from the newest
+    /// on.
     fn find_delivered(&self, mut is_wanted: impl FnMut(&Pin) -> Result<bool>) -> Result<Search> {
-        let found = |set| Ok(Search { set: Some(set), is_complete: true });
         if self.group.is_some() {
             let mut delivered = DeliveredSets::new(self.call)?;
-            while let Some(set) = delivered.next_set()?.map(|set| self.pin(set.archive())) {
+            while let Some(set) = delivered.next_set()?.map(|set| self.locked_set(set.archive())) {
                 if is_wanted(&set)? {
-                    return found(set);
+                    return Ok(Search::found(set));
                 }
             }
             return Ok(Search { set: None, is_complete: delivered.is_complete() });
         }
+
         let current = self.current()?.set;
         if is_wanted(&current)? {
-            return found(current);
+            return Ok(Search::found(current));
         }
+
         let machine = &self.call.machine;
         for (hash, archive) in machine.builtin.released.iter().rev() {
+            // The hash only serves to find the set in the cache, which saves unpacking it.
             let cached = hash.parse().ok().and_then(|nar| Tree::find(machine.cache(), &nar));
             let tree = cached.map_or_else(|| unpack_released(machine.cache(), archive), Ok)?;
-            let set = self.pin(tree.archive);
+            let set = self.locked_set(tree.archive);
             if is_wanted(&set)? {
-                return found(set);
+                return Ok(Search::found(set));
             }
         }
         Ok(Search { set: None, is_complete: true })
     }
 
-    /// Returns the request to approve a set, unless the user trusts it anyway. A file can claim any
-    /// origin for a hash, so only the hash counts.
+    /// Returns the request to approve a set, unless the user trusts the set anyway.
     pub(crate) fn request(&self, set: &Pin) -> Result<Option<String>> {
-        let machine = &self.call.machine;
-        let is_delivered = || {
-            let search = self.find_delivered(|delivered| Ok(delivered.nar == set.nar));
-            search.map(|search| search.set.is_some())
-        };
-        if machine.builtin.released_set(&set.nar).is_some()
-            || self.group.is_some() && set.origin != Origin::Builtin && is_delivered()?
-            || machine.builtin_set()?.archive.nar == set.nar
-        {
+        if self.is_trusted(set)? {
             return Ok(None);
         }
+
         let nar = set.nar;
         Ok(Some(match self.group.as_ref().and_then(waiting_set) {
             Some(waiting) if waiting.nar == nar => {
@@ -235,6 +265,23 @@ impl<'c> ToolSets<'c> {
             _ => format!("the packages are {nar}, which neither this Assize nor your group lists"),
         }))
     }
+
+    /// Returns `true` if a set comes with Assize, or if the group has delivered it. A project's
+    /// file can claim any origin for a set, so only the hash can make the set trusted.
+    fn is_trusted(&self, set: &Pin) -> Result<bool> {
+        let machine = &self.call.machine;
+        if machine.builtin.released_set(&set.nar).is_some() {
+            return Ok(true);
+        }
+
+        if self.group.is_some() && set.origin != Origin::Builtin {
+            let search = self.find_delivered(|delivered| Ok(delivered.nar == set.nar))?;
+            if search.set.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(machine.builtin_set()?.archive.nar == set.nar)
+    }
 }
 
 /// The result of [`ToolSets::find_delivered`].
@@ -242,4 +289,10 @@ struct Search {
     set: Option<Pin>,
     /// `false` if earlier versions of the group are unavailable.
     is_complete: bool,
+}
+
+impl Search {
+    fn found(set: Pin) -> Self {
+        Self { set: Some(set), is_complete: true }
+    }
 }
