@@ -73,6 +73,15 @@ fn turnover_that_members_approve_asks_no_user() {
 }
 
 #[test]
+fn restored_backup_keeps_the_rule_that_its_user_has_agreed_to() {
+    let club = club_with_user();
+    club.exits(10, "alice group change --remove bob carol --yes --push $DEST/alice; dave fetch b");
+
+    club.ok("dave key show; dave key backup saved; erin key restore saved");
+    club.ok("erin --json group show").has(&agreed(1));
+}
+
+#[test]
 fn newer_link_is_consent_and_earlier_stores_keep_their_rule() {
     let club = club_with_user();
     // A store of an earlier release has no such file.

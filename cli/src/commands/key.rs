@@ -59,8 +59,9 @@ pub(crate) enum KeyCommand {
     Decrypt,
     /// Back up the key, its feed and the settings to a new directory
     ///
-    /// The settings are the roster, the peers, the configuration and the node's key. Only you
-    /// can read the directory. An encrypted key stays encrypted.
+    /// The settings are the roster, the peers, the configuration, the node's key, your group, and
+    /// your unencrypted logins for mirrors. Only you can read the directory.
+    /// An encrypted key stays encrypted.
     #[command(after_help = examples!("assize key backup key-backup"))]
     Backup {
         /// Directory to create

@@ -6,7 +6,7 @@ use std::{
 };
 
 use node::{
-    attest::{audience, ties::Ties},
+    attest::{agreement::Agreement, audience, ties::Ties},
     document,
     key::Doubt,
     machine::{group::rival_versions, is_generated_config},
@@ -113,7 +113,7 @@ pub(super) fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
 
 /// Returns the files that a restored node needs to find its peers, reach the same verdicts, and keep
 /// its group private and whole. Each entry pairs a name in the backup with a local path.
-fn settings(context: &Context) -> [(&'static str, PathBuf); 9] {
+fn settings(context: &Context) -> [(&'static str, PathBuf); 10] {
     let home = context.machine.home();
     let config = Some(context.machine.config_file().to_owned()).filter(|path| path.exists());
     [
@@ -123,6 +123,8 @@ fn settings(context: &Context) -> [(&'static str, PathBuf); 9] {
         ("logins.json", audience::logins(home).0),
         ("splits.json", rival_versions::proofs(&context.machine).0),
         ("signed.json", rival_versions::signed(&context.machine).0),
+        // Without this file, a restored store would adopt a rule that its user has not approved.
+        ("agreed.json", Agreement::path(home)),
         ("group.json", context.machine.group_file().path().into()),
         ("peers.json", PeersFile::new(home).path().into()),
         ("config.jsonnet", config.unwrap_or_else(|| home.join("config.jsonnet"))),
