@@ -1,7 +1,8 @@
 //! Shows the `tracing` events of Assize and libp2p that the variable `ASSIZE_LOG` selects.
 //!
 //! People paste these lines into bug reports. An event must therefore name its fields one by one,
-//! and never contain a link, a login, a group's document or a whole URL.
+//! and never contain a link, a login or a group's document. URLs are hidden here, because the error of
+//! any download can quote one.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -74,6 +75,11 @@ fn is_part(target: &str) -> bool {
     target.split([':', '_']).next().is_some_and(|name| PARTS.contains(&name))
 }
 
+fn without_urls(text: &str) -> String {
+    let words = text.split(' ').map(|word| if word.contains("://") { "<url>" } else { word });
+    Vec::from_iter(words).join(" ")
+}
+
 struct Printer {
     json: bool,
 }
@@ -86,7 +92,7 @@ impl<S: Subscriber> Layer<S> for Printer {
         let _ = DefaultFields::new().format_fields(Writer::new(&mut fields), event);
 
         // A field can come from a peer, who must not be able to forge a line.
-        let message = escape_line(&fields);
+        let message = escape_line(&without_urls(&fields));
         let line = if self.json {
             let data = json!({ "level": level, "target": target, "message": message });
             output::envelope("diagnostic", &data).to_string()
@@ -98,5 +104,14 @@ impl<S: Subscriber> Layer<S> for Printer {
             Some(log) => log.lock().unwrap_or_else(PoisonError::into_inner).write_line(&line),
             None => output::print_error(&line),
         }
+    }
+}
+//BLANK
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn failed_download_is_logged_without_its_url() {
+        let error = "https://example.org/secret returned status 404";
+        assert_eq!(super::without_urls(error), "<url> returned status 404");
     }
 }

@@ -5,7 +5,6 @@ pub(crate) mod dissent;
 pub mod judging;
 pub(crate) mod lineage;
 pub mod listings;
-pub(super) mod logging;
 pub mod packages;
 pub mod producers;
 pub mod programs;

@@ -15,7 +15,6 @@ use tracing::debug;
 use crate::machine::{
     AuthorLink, Call, Error, Found, InstallError, Project, Result, package_name::PackageName,
     project::locating::foreign_root, release::by_name::OpenedRelease, single_root,
-    votes::logging::without_urls,
 };
 
 /// Maximum length of an installed program's description, in characters.
@@ -166,7 +165,7 @@ impl Call {
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(error) if error.is_missing() => None,
             Err(error) => {
-                debug!(field, error = without_urls(&error), "cannot evaluate built-in settings");
+                debug!(field, %error, "cannot evaluate built-in settings");
                 None
             }
         };

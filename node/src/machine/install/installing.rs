@@ -19,7 +19,6 @@ use crate::machine::{
         setbacks::{Setbacks, concerns_all},
     },
     notice::Notice,
-    votes::logging::without_urls,
 };
 use crate::trails::Trail;
 
@@ -197,7 +196,7 @@ impl Call {
         let trail = match call.unattended().trail(candidate, store) {
             Ok(trail) => Some(trail),
             Err(error) => {
-                debug!(%name, error = without_urls(&error), "cannot record the steps of a program");
+                debug!(%name, %error, "cannot record the steps of a program");
                 None
             }
         };

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use tracing::debug;
 
 use crate::{
-    machine::{Machine, Result, votes::logging::without_urls},
+    machine::{Machine, Result},
     set_updates::{ChangeKind, PackageChange, Versions, compare_versions},
     tools::Tools,
 };
@@ -64,7 +64,7 @@ impl Commands {
         match machine.profile().and_then(|profile| Ok(profile.read(generation)?)) {
             Ok(generation) => Some(generation.programs.into()),
             Err(error) => {
-                debug!(error = without_urls(&error), "cannot read the commands of a project");
+                debug!(%error, "cannot read the commands of a project");
                 None
             }
         }

@@ -30,7 +30,7 @@ use crate::{
         },
         notice::Notice,
         package_name::PackageName,
-        votes::{listings::Listing, logging::without_urls, programs},
+        votes::{listings::Listing, programs},
     },
     set_updates::{ChangeKind, PackageChange, Versions, compare_versions},
     tools::{FILE, Source, Stored, Tool, Tools, declared, files, nearest, worktrees},
@@ -347,7 +347,7 @@ pub fn is_trusted(call: &Call, tools: &Tools) -> Result<bool> {
     // A colleague may have pinned tools from a set that this store has not heard of yet. If the
     // group cannot be updated, such a set merely needs an approval.
     if let Err(error) = call.for_results().latest_group() {
-        debug!(error = without_urls(&error), "cannot update the group");
+        debug!(%error, "cannot update the group");
     }
 
     let sets = ToolSets::new(call, Vec::new())?;

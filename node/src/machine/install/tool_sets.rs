@@ -13,7 +13,6 @@ use crate::{
         Call, Error, Project, Result,
         error::extra::{ExtraError, KnownVersions},
         group::{earlier_sets::DeliveredSets, updates::waiting_set},
-        votes::logging::without_urls,
     },
     release::PROJECT,
     sets::{self, Origin, Pin},
@@ -177,7 +176,7 @@ impl<'c> ToolSets<'c> {
                     known.waiting = Some((found, waiting.from))
                 }
                 Ok(_) => {}
-                Err(error) => debug!(error = without_urls(&error), "cannot read the waiting set"),
+                Err(error) => debug!(%error, "cannot read the waiting set"),
             }
         }
         Err(ExtraError::NoVersion { name: name.into(), version: version.into(), known }.into())
@@ -203,7 +202,7 @@ impl<'c> ToolSets<'c> {
             Ok(None) => Ok(false),
             Err(Error::Interrupted) => Err(Error::Interrupted),
             Err(error) => {
-                debug!(name, error = without_urls(&error), "cannot read the version in a set");
+                debug!(name, %error, "cannot read the version in a set");
                 known.is_partial = true;
                 Ok(false)
             }

@@ -25,7 +25,6 @@ pub use self::{
     search::search,
     sets::{in_set, packages_in},
 };
-use super::logging::without_urls;
 use crate::{
     machine::{Call, Result},
     tools::Tools,
@@ -71,7 +70,7 @@ pub fn programs(call: &Call) -> Result<Vec<Listing>> {
 
     // A broken project, such as one in an unfinished merge, must not hide the installed programs.
     let pinned = pinned_tools(&profile).unwrap_or_else(|error| {
-        warn!(error = without_urls(&error), "cannot list the pinned tools");
+        warn!(%error, "cannot list the pinned tools");
         Programs::new()
     });
     let installed = profile.programs()?;

@@ -14,7 +14,6 @@ use trust::{policy::Policy, verdict::Outcome};
 
 use super::{
     listings::{self, Listing, Place},
-    logging::without_urls,
     producers::{self, Wanted},
     signed_programs::SignedProgram,
 };
@@ -114,7 +113,10 @@ pub fn judge(
     };
 
     let is_false = worst.as_ref().is_some_and(|fault| fault.kind == FaultKind::False);
-    refuted::set(store.home(), &program.fingerprint(), is_false)?;
+    // A trail that could not be recovered has no steps, and must not clear a refuted program.
+    if !trail.steps.is_empty() {
+        refuted::set(store.home(), &program.fingerprint(), is_false)?;
+    }
     Ok(worst)
 }
 
@@ -244,7 +246,7 @@ fn recover_trail(
             Ok(None) => return Ok(Trail::new(steps)),
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(error) => {
-                debug!(error = without_urls(&error), "cannot find the producer of a program");
+                debug!(%error, "cannot find the producer of a program");
                 return Ok(Trail::new(steps));
             }
         },

@@ -3,7 +3,6 @@
 use tracing::debug;
 use trust::{policy::Policy, roster::Roster};
 
-use super::logging::without_urls;
 use crate::machine::{Call, Error, Result};
 
 impl Call {
@@ -39,7 +38,7 @@ impl Call {
     /// so their error is only logged.
     fn readable_policy(&self) -> Option<serde_json::Value> {
         self.chosen_policy().unwrap_or_else(|error| {
-            debug!(error = without_urls(&error), "cannot check the roster against the policy");
+            debug!(%error, "cannot check the roster against the policy");
             None
         })
     }

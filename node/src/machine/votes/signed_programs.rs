@@ -16,7 +16,6 @@ use trust::{
 
 use super::{
     listings::{self, Listing, Place},
-    logging::without_urls,
     packages::JudgedPackage,
 };
 use crate::{
@@ -127,7 +126,7 @@ impl<'p> SignedProgram<'p> {
             Ok(None) => return Ok(None),
             // The next command tries again. Until then, the verdict rests on the entries.
             Err(error) => {
-                debug!(error = without_urls(&error), "cannot confirm the steps of a program");
+                debug!(%error, "cannot confirm the steps of a program");
                 return Ok(None);
             }
         };

@@ -22,7 +22,6 @@ use trust::{
 use super::{
     cache_keys,
     listings::{self, Listing},
-    logging::without_urls,
     packages::{JudgedPackage, Status},
 };
 use crate::machine::{
@@ -219,7 +218,7 @@ fn from_graph(
         none => {
             // Without the skipped votes, the package merely has no quorum.
             if let Err(error) = call.ask_mirrors(store) {
-                debug!(error = without_urls(&error), "cannot get the votes for a summary");
+                debug!(%error, "cannot get the votes for a summary");
             }
             none.insert(call.judgement(store, None)?)
         }
@@ -231,7 +230,7 @@ fn from_graph(
         Ok(None) => Summary::unknown(),
         // One broken package must not hide the other rows.
         Err(error) => {
-            debug!(package = listing.name, error = without_urls(&error), "cannot judge a package");
+            debug!(package = listing.name, %error, "cannot judge a package");
             Summary::unknown()
         }
     };
@@ -239,7 +238,7 @@ fn from_graph(
     if summary.version.is_none() {
         match listed_version(call, set, listing) {
             Ok(version) => summary.version = version,
-            Err(error) => debug!(error = without_urls(&error), "cannot read the index of a set"),
+            Err(error) => debug!(%error, "cannot read the index of a set"),
         }
     }
     Ok(summary)

@@ -7,7 +7,7 @@ use run::profile::{CURRENT, Installed, ProfileError};
 use tracing::debug;
 
 use crate::{
-    machine::{Machine, Project, Result, notice::Notice, votes::logging::without_urls},
+    machine::{Machine, Project, Result, notice::Notice},
     tools::Tools,
 };
 
@@ -35,7 +35,7 @@ pub fn started_by(machine: &Machine, command: &str) -> Option<Installed> {
             generations.push(tools.generation())
         }
         Ok(_) => {}
-        Err(error) => debug!(error = without_urls(&error.into()), "cannot read the pinned tools"),
+        Err(error) => debug!(%error, "cannot read the pinned tools"),
     }
     generations.push(CURRENT.into());
 

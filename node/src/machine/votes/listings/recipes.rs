@@ -11,10 +11,7 @@ use crate::{
     machine::{
         Call, Error, Project, ProjectError, Result,
         package_name::PackageName,
-        votes::{
-            logging::without_urls,
-            packages::{JudgedPackage, Status},
-        },
+        votes::packages::{JudgedPackage, Status},
     },
     trails::{Basis, Trail},
 };
@@ -62,7 +59,7 @@ fn judge_attribute(
         Ok(_) => {}
         Err(Error::Interrupted) => return Err(Error::Interrupted),
         // If a download fails, the package merely stays without a verdict.
-        Err(error) => debug!(error = without_urls(&error), "cannot download what a recipe reads"),
+        Err(error) => debug!(%error, "cannot download what a recipe reads"),
     }
     evaluate_and_judge(call, trust, project, attribute, name)
 }
@@ -129,7 +126,7 @@ impl RecipeSearch<'_> {
                 Ok(directory) => Project::at(directory),
                 Err(Error::Interrupted) => return Err(Error::Interrupted),
                 Err(error) => {
-                    debug!(error = without_urls(&error), "cannot search a set for a recipe");
+                    debug!(%error, "cannot search a set for a recipe");
                     continue;
                 }
             };
@@ -168,7 +165,7 @@ impl RecipeSearch<'_> {
             }
             Err(Error::Interrupted) => Err(Error::Interrupted),
             Err(error) => {
-                debug!(command, error = without_urls(&error), "cannot judge a possible recipe");
+                debug!(command, %error, "cannot judge a possible recipe");
                 Ok(None)
             }
         }

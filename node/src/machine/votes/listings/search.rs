@@ -10,11 +10,7 @@ use protocol::id::ActionId;
 use tracing::{debug, warn};
 
 use super::{Listing, in_all_sets, judge, programs, remembered_actions};
-use crate::machine::{
-    Call, Error, Result,
-    notice::Notice,
-    votes::{logging::without_urls, packages::JudgedPackage},
-};
+use crate::machine::{Call, Error, Result, notice::Notice, votes::packages::JudgedPackage};
 
 /// Maximum duration of one search. Its results are cached, so the next search gets further.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
@@ -34,7 +30,7 @@ pub fn search(
 
     // A damaged generation must not stop an audit, which can still find names in the group's sets.
     let own_programs = programs(call).unwrap_or_else(|error| {
-        warn!(error = without_urls(&error), "cannot search the installed programs");
+        warn!(%error, "cannot search the installed programs");
         Vec::new()
     });
     for listing in own_programs {
@@ -82,7 +78,7 @@ fn search_package(
         Err(Error::Interrupted) => return Err(Error::Interrupted),
         // One broken package must not hide the names in the other packages.
         Err(error) => {
-            debug!(package = listing.name, error = without_urls(&error), "cannot search a package");
+            debug!(package = listing.name, %error, "cannot search a package");
             return Ok(());
         }
     };

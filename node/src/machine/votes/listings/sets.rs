@@ -12,7 +12,7 @@ use crate::machine::{
     Call, Error, Project, Result,
     notice::Notice,
     results::catalogues::{self, Offers},
-    votes::{cache_keys, logging::without_urls},
+    votes::cache_keys,
 };
 
 /// Maximum depth of the objects in which a set's packages are listed one by one.
@@ -104,7 +104,7 @@ fn fields(call: &Call, project: &Project, object: &str) -> Result<Vec<Attribute>
         Ok((_, evaluation)) => Ok(evaluation.attributes),
         Err(Error::Interrupted) => Err(Error::Interrupted),
         Err(error) => {
-            debug!(object, error = without_urls(&error), "cannot list an object of a set");
+            debug!(object, %error, "cannot list an object of a set");
             Ok(Vec::new())
         }
     }
