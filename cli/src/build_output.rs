@@ -21,7 +21,7 @@ pub(crate) struct OutputArgs {
     #[arg(short, long, value_name = "DIR")]
     output: Option<PathBuf>,
 
-    /// Pin the outputs under this name, which protects them from garbage collection
+    /// Make the outputs a GC root with this name, which protects them from garbage collection
     #[arg(long, value_name = "NAME")]
     pin: Option<String>,
 }

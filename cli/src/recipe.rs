@@ -25,7 +25,7 @@ pub(crate) fn run(recipe: &Recipe) -> Result<(), CliError> {
     };
     Err(CliError::new(Code::Failed, format!("the recipe for `{}` has failed ({why})", recipe.name))
         .hint(format!(
-            "the recipe {}; a release or a group can also provide the compiler",
+            "the recipe {}; a group or a published version of Assize can also provide the compiler",
             recipe.needs
         )))
 }

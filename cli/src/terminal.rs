@@ -114,7 +114,7 @@ impl Frontend for Terminal {
             Event::Trace(line) => format!("{} {}", Style::Dim.paint("trace:"), output::plain(line)),
             Event::ShadowsRelease(name) => {
                 return self.insist(format!(
-                    "using `{name}` from `./{BUILD_FILE}`; for the release, add `--builtin`"
+                    "using `{name}` from `./{BUILD_FILE}`; for the signed release, add `--builtin`"
                 ));
             }
             Event::ShadowsBuiltin(name) => {
@@ -312,7 +312,9 @@ impl Terminal {
         self.tell(&format!("{label} was {}", releases::reproduced_by(judged)));
         releases::objections(judged).for_each(|line| self.tell(&line));
         if !judged.resolution.is_complete() {
-            self.tell("your policy does not accept the release, so it is built from its sources");
+            self.tell(
+                "your policy does not accept the signed release, so it is built from its sources",
+            );
         }
     }
 }

@@ -63,7 +63,7 @@ pub type Conflicts = BTreeMap<String, Vec<Tool>>;
 pub enum Fault {
     #[error("cannot use `{}`: {}", shown(.path), escape_line(&.cause.to_string()))]
     Damaged { path: PathBuf, cause: io::Error },
-    #[error("the directory `{}` with the project's pins is missing", shown(.0))]
+    #[error("the directory `{}` with the project's pinned tools is missing", shown(.0))]
     NoDirectory(PathBuf),
     #[error("`{}` has the markers of a merge conflict", shown(.0))]
     Unmerged(PathBuf),

@@ -81,16 +81,16 @@ pub struct Realisation {
 /// The reason why a pin is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PinError {
-    #[error("the name of a pin must not be empty")]
+    #[error("the name of a GC root must not be empty")]
     Empty,
     /// The name is longer than [`PIN_NAME_BYTES_MAX`].
-    #[error("the name of a pin is {0} bytes long; at most {max} are allowed", max = PIN_NAME_BYTES_MAX)]
+    #[error("the name of a GC root is {0} bytes long; at most {max} are allowed", max = PIN_NAME_BYTES_MAX)]
     NameTooLong(usize),
     /// The name contains a control character, which could garble terminal output.
-    #[error("the pin's name {0:?} contains a control character")]
+    #[error("the GC root's name {0:?} contains a control character")]
     ControlCharacter(String),
     /// The pin has more than [`PIN_NARS_MAX`] archives.
-    #[error("the pin has {0} archives; at most {max} are allowed", max = PIN_NARS_MAX)]
+    #[error("the GC root has {0} archives; at most {max} are allowed", max = PIN_NARS_MAX)]
     TooManyArchives(usize),
 }
 

@@ -1,7 +1,7 @@
 //! Compares the simulation with real nodes. Thirty nodes exchange two hundred statements, first in
 //! this process, with real stores and over the loopback interface, and then in a simulated world.
 //! Run it with `cargo bench --workspace --bench reality`. docs/contributing/simulations.md
-//! contains the results.
+//! explains the differences.
 
 use std::{
     collections::BTreeSet,

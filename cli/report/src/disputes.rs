@@ -80,7 +80,7 @@ pub fn list_attesters(claimants: &[Claimant]) -> String {
         let has_copied = same_voter().any(|other| other.execution_proof == ProofStatus::Wrong);
         let counts = same_voter().any(|other| other.invalidated_by.is_none());
         Some(match claimant.invalidated_by {
-            _ if has_copied => format!("{name} (WRONG proof)"),
+            _ if has_copied => format!("{name} (WRONG execution proof)"),
             Some(cause) if !counts => format!("{name} ({})", describe_invalidation(cause)),
             _ => name.to_string(),
         })

@@ -92,10 +92,10 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
              add a mirror of `https://deb.debian.org/debian-security/` to `fetch.mirrors.url`",
         ),
         Notice::MissingCompiler { argument, needs } => note(format!(
-            "no release or group provides the compiler; `assize bootstrap {argument}` {needs}"
+            "neither your group nor this version of Assize provides the compiler; `assize bootstrap {argument}` {needs}"
         )),
         Notice::MissingTools { names, cpu_seconds } => note(format!(
-            "no release provides {}; building takes about {} of CPU time, once for all projects",
+            "this version of Assize has no download of {}; building takes about {} of CPU time, once for all projects",
             output::list(names.iter().map(|name| format!("`{name}`"))),
             output::duration(Duration::from_secs(*cpu_seconds)),
         )),

@@ -19,7 +19,7 @@ use crate::{args::ProjectArgs, context::Context};
 /// The exit code if an advisory applies.
 const FOUND: u8 = 30;
 
-/// List the known vulnerabilities in installed programs, a project or a release
+/// List the known vulnerabilities in installed programs, a project or a signed release
 ///
 /// Sends the name and version of each component to api.osv.dev, which can thereby tell what you
 /// use. With `--data`, nothing is sent. Advisories that a patch has fixed are left out.
@@ -30,7 +30,7 @@ const FOUND: u8 = 30;
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize advisories lua", "assize advisories -f . --data osv --download"))]
 pub(crate) struct Advisories {
-    /// Packages, installed commands, releases or release files [default: all installed and pinned
+    /// Packages, installed commands, signed releases or release files [default: all installed and pinned
     /// programs; with `-f`, all packages of the project]
     #[arg(value_name = "ATTR")]
     names: Vec<String>,

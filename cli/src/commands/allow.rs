@@ -56,7 +56,7 @@ pub(crate) struct Allow {
     #[arg(long, value_name = "COMMAND")]
     without: Vec<String>,
 
-    /// Write the change to the project's pins, so that each colleague approves it once
+    /// Write the change to the project's `assize-tools/access.txt`, so that each colleague approves it once
     #[arg(long, conflicts_with = "all")]
     project: bool,
 

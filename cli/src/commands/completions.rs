@@ -51,7 +51,7 @@ complete -c assize -f -a '(__assize_complete)'
 
 /// Print completions for a shell
 ///
-/// In bash, fish and zsh, the completions include packages, builders, presets, pins and peers.
+/// In bash, fish and zsh, the completions include packages, builders, presets, GC roots and peers.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize completions bash >> ~/.bash_completion", "assize completions fish > assize.fish"))]
 pub(crate) struct Completions {

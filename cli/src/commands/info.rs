@@ -20,7 +20,7 @@ use crate::{args::ProjectArgs, context::Context};
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize info lua", "assize info ripgrep --json"))]
 pub(crate) struct Info {
-    /// Package, installed command, or release such as `alice/tally` or its link
+    /// Package, installed command, or signed release such as `alice/tally` or its link
     #[arg(value_name = "ATTR")]
     attribute: String,
 

@@ -23,7 +23,7 @@ use crate::context::Context;
 
 /// Create a project for Cargo, esbuild, make, CMake or Meson, or with a small C program
 ///
-/// The project pins the built-in packages in `assize.lock`, so its compiler changes only when you
+/// The project locks the built-in packages in `assize.lock`, so its compiler changes only when you
 /// run `assize update`. Without the files of such a build system, or of Autoconf, the program
 /// consists of all C files in `src`, or else in the directory.
 ///

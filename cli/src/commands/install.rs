@@ -29,7 +29,7 @@ use crate::{
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize install numbers.numbers", "assize install -f . lua"))]
 pub(crate) struct Install {
-    /// Packages, releases such as `alice/tally`, their links, or release files;
+    /// Packages, signed releases such as `alice/tally`, their links, or release files;
     /// `assize search` lists packages
     #[arg(value_name = "ATTR", required = true)]
     attributes: Vec<String>,
@@ -98,7 +98,7 @@ fn check_path(context: &Context, bin: &Path, names: &[Name]) {
 
 /// Replace installed programs with the current versions of their packages
 ///
-/// Evaluates each project again, and looks for new releases. New versions of the built-in packages
+/// Evaluates each project again, and looks for new signed releases. New versions of the built-in packages
 /// come with new versions of Assize, or of your group.
 ///
 /// A package of your group keeps its last accepted version until the new one is accepted, and its

@@ -58,8 +58,11 @@ impl Join {
 fn join(context: &Context, text: &str, yes: bool) -> Result<Document, CliError> {
     let plan = if Address::is_meant(text) {
         if text.contains("#key:") {
-            return Err(CliError::new(Code::Usage, "this link names a release, not a group")
-                .hint("pass it to `assize info` or `assize install`"));
+            return Err(CliError::new(
+                Code::Usage,
+                "this link names a signed release, not a group",
+            )
+            .hint("pass it to `assize info` or `assize install`"));
         }
         plan_link(context, &text.parse()?)?
     } else if text.starts_with("peer:") {

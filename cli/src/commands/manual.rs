@@ -86,7 +86,7 @@ ASSIZE_LOG               level of the diagnostics, such as `debug`
 ASSIZE_LOGINS            logins of private mirrors, as lines of the form `URL SECRET`
 ASSIZE_NO_FALLBACK       if set, no public archive is asked for a file that has vanished
 ASSIZE_PASSPHRASE_FILE   file with the passphrase of an encrypted key
-ASSIZE_RELEASE_URL       directory with the files of this release, such as compilers
+ASSIZE_RELEASE_URL       directory with the files of this version, such as compilers
 ASSIZE_RUN_FALSE         if 1, a program starts although this machine has proved it false
 SSH_AUTH_SOCK            socket of the ssh-agent that holds the key
 NO_COLOR                 turns colours off

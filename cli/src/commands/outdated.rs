@@ -91,7 +91,7 @@ impl Outdated {
             Error::Interrupted => error.into(),
             error => {
                 let mut error =
-                    CliError::from(error).detail("the project's pins could not be checked");
+                    CliError::from(error).detail("the project's pinned tools could not be checked");
                 error.code = Code::Failed;
                 error
             }

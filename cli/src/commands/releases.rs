@@ -20,7 +20,7 @@ type Attributes = BTreeSet<String>;
 
 /// Find packages by name or description
 ///
-/// Searches the built-in packages, and the releases of everyone in your roster. Exits with code 4
+/// Searches the built-in packages, and the signed releases of everyone in your roster. Exits with code 4
 /// if nothing matches.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize search json", "assize search ripgrep"))]
@@ -121,7 +121,7 @@ fn print_matches(
     })
 }
 
-/// Write a release to one file, which can be verified and installed offline
+/// Write a signed release to one file, which can be verified and installed offline
 ///
 /// The file contains the program, its sources, all known votes for it, and the SHA-256 of each
 /// file in the output. Publish the release first, and wait until others have reproduced it.

@@ -21,7 +21,7 @@ use crate::{args::ProjectArgs, context::Context};
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize sbom jq", "assize sbom jq --format spdx"))]
 pub(crate) struct Sbom {
-    /// Package, installed command, release or release file [default: the project's only package]
+    /// Package, installed command, signed release or release file [default: the project's only package]
     #[arg(value_name = "ATTR")]
     attribute: Option<String>,
 

@@ -11,7 +11,7 @@ use report::{exit::CliError, output};
 
 use crate::{args::ProjectArgs, context::Context};
 
-/// Add a package set to the project, and pin it in `assize.lock`
+/// Add a package set to the project, and lock it in `assize.lock`
 ///
 /// Build files can then use `import '@NAME'`. An existing set with the same name is replaced.
 /// To pin a tool such as jq, see `assize use`.

@@ -1,4 +1,4 @@
-//! `assize store`: disk usage, pins, integrity checks, export and import.
+//! `assize store`: disk usage, GC roots, integrity checks, export and import.
 
 mod transfer;
 
@@ -21,7 +21,7 @@ use crate::{
     context::Context,
 };
 
-/// Manage the store: disk usage, pins, integrity, export and import
+/// Manage the store: disk usage, GC roots, integrity, export and import
 #[derive(clap::Subcommand, Debug)]
 #[command(after_help = examples!("assize store df", "assize store df --json"))]
 pub(crate) enum StoreCommand {
@@ -40,7 +40,7 @@ pub(crate) enum StoreCommand {
     },
     /// Remove archives that are not pinned or installed, and old logs and cache entries
     ///
-    /// A member or a seed also keeps the outputs and the sources of its group's current, waiting and
+    /// A member or a seed node also keeps the outputs and the sources of its group's current, waiting and
     /// recent sets. A cache entry is kept until it has been unused for 30 days. Waits until no other
     /// command is using the store.
     #[command(after_help = examples!("assize store gc --dry-run", "assize store gc --older-than 30"))]
@@ -55,7 +55,7 @@ pub(crate) enum StoreCommand {
     /// Protect outputs from garbage collection
     #[command(after_help = examples!("assize store pin favourites lua"))]
     Pin {
-        /// Name for the pin
+        /// Name for the GC root
         name: String,
         /// Attributes, which are built if necessary, or hashes (`nar:…`)
         #[arg(required = true, value_name = "ATTR|nar:…")]
@@ -65,13 +65,13 @@ pub(crate) enum StoreCommand {
         #[command(flatten)]
         ignored: Ignored,
     },
-    /// Remove a pin
+    /// Remove a GC root
     #[command(after_help = examples!("assize store unpin favourites"))]
     Unpin {
-        /// Name of the pin
+        /// Name of the GC root
         name: String,
     },
-    /// List the pins
+    /// List the GC roots
     #[command(after_help = examples!("assize store pins", "assize store pins --json"))]
     Pins,
     /// Write archives to a file that another store can import
@@ -131,8 +131,8 @@ impl StoreCommand {
             }
             Self::Unpin { name } => {
                 if !store.unpin(&name)? {
-                    return Err(CliError::new(Code::NotFound, format!("unknown pin `{name}`"))
-                        .hint("run `assize store pins` to list the pins"));
+                    return Err(CliError::new(Code::NotFound, format!("unknown GC root `{name}`"))
+                        .hint("run `assize store pins` to list the GC roots"));
                 }
                 if context.json {
                     output::json("unpin", &serde_json::json!({ "name": name }))?;

@@ -29,7 +29,7 @@ use crate::{confirm::can_ask, context::Context, installation::InstallArgs};
 /// Writes `assize-tools.json` and the directory `assize-tools` at the top of the Git checkout, or
 /// else here. The packages come from your group, or else from the built-in set. Without arguments,
 /// shows what the project asks for, and gets the tools if you agree. Also finishes a merge of the
-/// pins. `assize hook` or `assize shell` puts the tools on the PATH.
+/// tools. `assize hook` or `assize shell` puts the tools on the PATH.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize use numbers.numbers"))]
 pub(crate) struct Use {
@@ -114,7 +114,7 @@ impl Use {
 fn tell_written(context: &Context, written: &[PathBuf]) {
     let paths = Vec::from_iter(written.iter().map(|path| format!("`{}`", path.display())));
     if !paths.is_empty() {
-        let text = format!("wrote the pins; add {} to your next commit", paths.join(" and "));
+        let text = format!("pinned the tools; add {} to your next commit", paths.join(" and "));
         context.tell(&escape_line(&text));
     }
 }

@@ -33,7 +33,7 @@ use crate::context::Context;
 /// The first bytes of a release file, which is an archive.
 const RELEASE_START: [u8; 19] = *b"\x0d\0\0\0\0\0\0\0nix-archive";
 
-/// Check a file against its source, or a release against its votes
+/// Check a file against its source, or a signed release against its votes
 ///
 /// For a module, a bundle, an npm tarball, a directory or a SHA-256, gets the outputs of its source
 /// from votes, or else builds them. A source without a build file gets that of `assize init`.
@@ -41,13 +41,13 @@ const RELEASE_START: [u8; 19] = *b"\x0d\0\0\0\0\0\0\0nix-archive";
 /// toolchain nor locked dependency. Exits with 0 if the bytes are equal. If they differ, shows how,
 /// and exits with 102. Any other code means that the file could not be checked, or fails `--policy`.
 ///
-/// For a release, evaluates its sources, and applies your policy to every step of the build. Builds
+/// For a signed release, evaluates its sources, and applies your policy to every step of the build. Builds
 /// nothing. A release file is checked without network access. Exits with 0 if the release is
 /// accepted, with 10 if votes are missing, and with 11 if builders disagree.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize verify lua.assize", "assize verify self/lua"))]
 pub(crate) struct Verify {
-    /// Built file or directory, its archive or SHA-256, a release file, or the name of a release
+    /// Built file or directory, its archive or SHA-256, a release file, or the name of a signed release
     #[arg(value_name = "FILE|PUBLISHER/NAME")]
     release: String,
 

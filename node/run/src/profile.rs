@@ -79,7 +79,7 @@ pub struct Selection {
     pub file: Option<PathBuf>,
     /// The root directory of the project, if the user has chosen one.
     pub root: Option<PathBuf>,
-    /// The attribute, or the name of a release.
+    /// The attribute, or the name of a signed release.
     pub attribute: String,
     /// The path of the program in the output, if the user has chosen one.
     pub program: Option<String>,

@@ -226,7 +226,7 @@ pub enum ReleaseError {
     /// Contains a name or a key.
     #[error("the publisher `{0}` is not in your roster")]
     UnknownPublisher(String),
-    #[error("there is no valid release `{reference}`")]
+    #[error("there is no valid signed release `{reference}`")]
     Missing { reference: Reference, publisher: Name },
     #[error("cannot use `{path}`")]
     File { path: PathBuf, source: ReleaseFileError },

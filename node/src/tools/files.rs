@@ -184,7 +184,9 @@ pub(crate) fn write(tools: &Tools, old: Option<&Stored>) -> io::Result<Vec<PathB
     if current.as_ref().map(texts) != old.map(texts) {
         return match current.map(Stored::into_tools) {
             Some(Ok(stored)) if stored == *tools => Ok(Vec::new()),
-            _ => Err(io::Error::other("another command has changed the pins in the meantime")),
+            _ => Err(io::Error::other(
+                "another command has changed the pinned tools in the meantime",
+            )),
         };
     }
     // Older versions of Assize, and jobs that update and commit one file, must keep working. Only

@@ -47,7 +47,7 @@ fn files_and_attributes_may_look_like_sets_and_releases() {
         .write("@file", "'x'")
         .write("build.jsonnet", format!("{PRELUDE} {{ 'a/b': text(import '@file') }}"));
     assert_eq!(sandbox.cat(&sandbox.build("a/b"), "text"), "x");
-    assert!(sandbox.run(["build", "a/b"]).err.contains("for the release, add `--builtin`"));
+    assert!(sandbox.run(["build", "a/b"]).err.contains("for the signed release, add `--builtin`"));
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn author_counts_for_one_package(club: &Club) {
         .has("built plan")
         .has("built app")
         .lacks("key:");
-    club.exits(4, "erin install $URL/alice/#$(bob key show)/app -y").has("no valid release");
+    club.exits(4, "erin install $URL/alice/#$(bob key show)/app -y").has("no valid signed release");
     club.exits(2, "erin install $URL/alice").has("the author's key");
     club.ok("erin trust add friend $(alice key show); erin install $(cat link) -y")
         .has("friend")

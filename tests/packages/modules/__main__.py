@@ -233,7 +233,7 @@ class Release(Project):
         self.serve((KEPT, r"std-(unknown-)?\d|wasm$"))
         self.copy("mixed")
         self.shell("printf '[profile.release]\\nlto = true' >>Cargo.toml; assize init")
-        cost = "no release provides `rust-std-.*generic-strip.a`; building takes about"
+        cost = "this version of Assize has no download of `rust-std-.*generic-strip.a`; building takes about"
         self.assertRegex(self.shell("ASSIZE_RELEASE_URL= assize build --dry-run 2>&1"), cost)
         self.assertRegex(self.shell("assize build -o pkg 2>&1"), f"(?s){cost}.*built rust-bitcode")
         self.assertEqual(self.call("mixed", "it['the answer'](4)"), "42\n")

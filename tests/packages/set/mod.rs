@@ -663,7 +663,9 @@ fn readme_commands_have_documented_output() {
         let is_documented = command.matches(output.code, &output.out);
         assert!(is_documented, "{line}\n{}{}", output.out, output.err);
         if args[0] == "demo" {
-            let lie = String::from_iter(blocks(&readme, "text")[0].lines().map(|line| format!("  {line}\n")));
+            let lie = String::from_iter(
+                blocks(&readme, "text")[0].lines().map(|line| format!("  {line}\n")),
+            );
             assert!(output.out.contains(&lie), "{}", output.out);
         }
         subcommands.push(args[0].clone());

@@ -44,7 +44,7 @@ impl From<&ExtraError> for CliError {
                 "run `assize init`, or name a project with `-f PATH`; `assize upgrade` renews installed programs, and `assize use --update` pinned tools",
             ),
             ExtraError::Unreached(_) | ExtraError::NodesUnreached => with(Code::Unreachable).hint(TRY_LATER),
-            ExtraError::LinkUnanswered => with(Code::Unreachable).hint("ask a member for the link from `assize group show --link`, and pass it to `assize join`; a private group needs its current secret, which a project's pins lack"),
+            ExtraError::LinkUnanswered => with(Code::Unreachable).hint("ask a member for the link from `assize group show --link`, and pass it to `assize join`; a private group needs its current secret, which is not stored with a project's pinned tools"),
             ExtraError::LinkUnreachable(_) => with(Code::Unreachable).hint("check your network, and ask a member to run `assize node start`, or for the current link"),
             ExtraError::RuleNotAgreed => with(Code::Pending).hint(crate::agreement::REVIEW),
             ExtraError::SecondSigner(_) => with(Code::Key).hint("build for this key in a store of its own, with `--home DIR`"),
@@ -68,7 +68,7 @@ impl From<&ExtraError> for CliError {
             ExtraError::NotCommitted(_) => with(Code::NotFound).hint("commit that file, or leave out `--commit`"),
             ExtraError::LeavesWhileServing => with(Code::Failed).hint("run `assize node stop` first"),
             ExtraError::NoBill(_) | ExtraError::InactiveTools => with(Code::Failed),
-            ExtraError::NothingInstalled => with(Code::NotFound).hint("name a package or a release, or a project with `-f PATH`"),
+            ExtraError::NothingInstalled => with(Code::NotFound).hint("name a package or a signed release, or a project with `-f PATH`"),
             ExtraError::Export(error) => error.into(),
             ExtraError::Advisories(cause) => Self::from_error(Code::Failed, error).hint(cause.hint()),
             ExtraError::NoProducer(_) => with(Code::NotFound).hint("run `assize fetch NAME` if the file is from a package, or `assize verify FILE SOURCE` to get the outputs of its source"),
@@ -77,7 +77,7 @@ impl From<&ExtraError> for CliError {
             ExtraError::NotPinned(_) => with(Code::NotFound).hint("run `assize use` to list the tools"),
             ExtraError::NoVersion { name, version, known } => super::pins::no_version(with(Code::NotFound), name, version, known),
             ExtraError::OtherTool { name, .. } => with(Code::HashMismatch).hint(escape_line(&format!(
-                "if the pins were edited or merged, restore them or run `assize use --update {}`; otherwise, run `assize audit list`", quote(name)
+                "if the files of the pinned tools were edited or merged, restore them or run `assize use --update {}`; otherwise, run `assize audit list`", quote(name)
             ))),
             ExtraError::OtherGroup => with(Code::Failed).hint("a store joins one group; set ASSIZE_HOME to another directory for this project"),
         }

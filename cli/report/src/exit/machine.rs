@@ -194,8 +194,9 @@ impl From<ReleaseError> for CliError {
                     Err(_) => "run `assize trust list` to see the roster".into(),
                 })
             }
-            ReleaseError::Missing { publisher, .. } => with(Code::NotFound)
-                .hint(format!("run `assize search {publisher}/` to list the known releases")),
+            ReleaseError::Missing { publisher, .. } => with(Code::NotFound).hint(format!(
+                "run `assize search {publisher}/` to list the known signed releases"
+            )),
             ReleaseError::File { source, .. } => {
                 let code = match source {
                     ReleaseFileError::Mismatch(_) => Code::HashMismatch,
@@ -223,7 +224,7 @@ impl From<ReleaseError> for CliError {
                 with(Code::HashMismatch)
                     .detail(format!("{publisher} released {released}"))
                     .detail(format!("the sources give {built}"))
-                    .hint("do not use this release, and inform its publisher")
+                    .hint("do not use this signed release, and inform its publisher")
             }
             ReleaseError::NotAccepted(label) => {
                 with(Code::Pending).hint(format!("run `assize verify {label}` to see the votes"))

@@ -17,7 +17,7 @@ pub(super) fn fault(fault: &Fault) -> CliError {
         Fault::Damaged { path, .. } if path.ends_with(node::tools::declared::FILE) => error.hint("correct the file in your editor, and run `assize use`"),
 Fault::Unmerged(_) => error.hint("run `assize use`, which keeps the tools of both sides"),
         Fault::NoDirectory(_) => error.hint(format!(
-            "let the author of the pins commit `{DIRECTORY}` too; to begin anew, delete `{FILE}`"
+            "let the person who has pinned the tools commit `{DIRECTORY}` too; to begin anew, delete `{FILE}`"
         )),
         _ => error.hint(
             "restore it, for example with `git restore`; or move it away, and pin the tools again with `assize use NAME`",

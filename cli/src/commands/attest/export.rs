@@ -21,7 +21,7 @@ use crate::{args::ProjectArgs, context::Context, evidence_file::export_feeds};
 
 /// Write feeds to a file, or the evidence about one package for other people and their tools
 ///
-/// Feeds come with any revocations and proofs of equivocation. A TARGET is a package, a command, a
+/// Feeds come with any revocations and evidence of equivocation. A TARGET is a package, a command, a
 /// file from an output, or an action (`act:…`).
 ///
 /// You sign `--provenance` and `--summary` yourself, so their reader trusts you. Both need a verdict

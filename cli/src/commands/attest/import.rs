@@ -6,7 +6,7 @@ use report::{exit::CliError, output};
 
 use crate::{context::Context, evidence_file::import_file};
 
-/// Import statements and proofs from a file, checking every signature
+/// Import statements and evidence from a file, checking every signature
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize attest import builds.evidence"))]
 pub(crate) struct Import {

@@ -29,7 +29,7 @@ impl List {
         context.tell(&match found.disputes.first() {
             None if n == 0 => "no disagreements found".into(),
             None => {
-                format!("{count} found; run `assize audit report -o report.html` for the proof")
+                format!("{count} found; run `assize audit report -o report.html` for the evidence")
             }
             Some(first) => {
                 format!("{count} found; run `assize audit show {}` for details", first.action)

@@ -156,12 +156,12 @@ impl Club {
         let other =
             other.sign(&secret).map_err(|error| CliError::from_error(Code::Failed, &error))?;
         self.bob.store()?.ingest([Evidence::Statement(other)])?;
-        self.alice.wait("receive the proof", || {
+        self.alice.wait("receive the evidence", || {
             Ok(self.alice.ok(&["audit", "list"])?.out.contains("equivocation"))
         })?;
         show_command(&self.dave, &["why", "squares"], |line| line.contains("not counted"))?;
         print_line(
-            "  Both statements are signed, and both claim to be the same entry in her feed. Every member keeps this proof and passes it on.",
+            "  Both statements are signed, and both claim to be the same entry in her feed. Every member keeps this evidence and passes it on.",
         )
     }
 
@@ -177,7 +177,9 @@ impl Club {
         print_line(
             "  Two agree. But each signature comes with an execution proof, which cannot be copied. Everyone who",
         )?;
-        print_line("  builds the same package can check the proofs of all others. Dave does:")?;
+        print_line(
+            "  builds the same package can check the execution proofs of all others. Dave does:",
+        )?;
         self.dave.build("cubes")?;
         show_command(&self.dave, &["why", "cubes"], |line| {
             line.contains("not counted: bob") || line.trim_start().starts_with("alice  ")

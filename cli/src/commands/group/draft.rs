@@ -76,7 +76,7 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(super) fresh: Option<Duration>,
 
-    /// Pin a package set: `builtin`, or a project without the names that begin with a dot
+    /// Package set to build: `builtin`, or a project without the names that begin with a dot
     #[arg(long, value_name = "DIR")]
     pub(super) packages: Option<PathBuf>,
 

@@ -59,7 +59,7 @@ pub(crate) struct Start {
     #[arg(long, value_name = "DIR")]
     ci: Option<PathBuf>,
 
-    /// Shell command with which the job installs Assize [default: the installer of this release]
+    /// Shell command with which the job installs Assize [default: the installer of this version]
     #[arg(long, value_name = "COMMAND", requires = "ci")]
     install: Option<String>,
 

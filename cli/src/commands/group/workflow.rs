@@ -43,7 +43,7 @@ pub(crate) struct Workflow {
     commits: Option<String>,
 
     /// Shell command that installs Assize [default: with `--commits`, the installer of this
-    /// release; otherwise, one that suits a fork of Assize]
+    /// version; otherwise, one that suits a fork of Assize]
     #[arg(long, value_name = "COMMAND")]
     install: Option<String>,
 
@@ -130,7 +130,7 @@ pub(super) fn installer(typed: Option<String>) -> Result<String, CliError> {
     typed.or(released).ok_or_else(|| {
         CliError::new(
             Code::Usage,
-            "this Assize is not from a release, so the job cannot download it",
+            "this Assize is not a published version, so the job cannot download it",
         )
         .hint("add `--install COMMAND`, such as `cargo install --locked --debug --git URL cli`")
     })

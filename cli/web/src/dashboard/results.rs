@@ -38,7 +38,9 @@ pub(super) fn reasons(Verdict { outcome, reasoning }: &Verdict) -> String {
     let votes = reasoning.sides.iter().flat_map(|side| &side.votes);
     let ignored = builders(votes.filter(|vote| !vote.counts).map(|vote| &vote.voter));
     if !ignored.is_empty() {
-        sentences.push(format!("Your policy needs a proof or a recent signature from {ignored}."));
+        sentences.push(format!(
+            "Your policy needs an execution proof or a recent signature from {ignored}."
+        ));
     }
     match outcome {
         Outcome::Untrusted => sentences.push("No builder that your policy names has voted.".into()),
@@ -115,7 +117,7 @@ fn claim(claimant: &Claimant, standings: &Standings) -> Markup {
         @if let Some(doubt) = standing.and_then(BuilderStanding::doubt) { dd { (page::line(&doubt)) } }
         dd {
             @match claimant.execution_proof {
-                ProofStatus::Absent => "It gives no proof that it has run the build.",
+                ProofStatus::Absent => "It gives no execution proof.",
                 ProofStatus::Unchecked | ProofStatus::Known => "Its execution proof is not checked yet.",
                 ProofStatus::Verified => span.good { "Its execution proof is correct." },
                 ProofStatus::Wrong => span.error { "Its execution proof is wrong, so it has copied the result." },

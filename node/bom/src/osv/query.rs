@@ -64,7 +64,7 @@ impl fmt::Display for Obstacle {
             Self::NoVersion => "no version",
             Self::InvalidVersion => "no exact version",
             Self::Commit => "a commit, which only OSV's service can place",
-            Self::NoTag => "neither the tag of a release nor a whole commit",
+            Self::NoTag => "neither the tag of an upstream release nor a whole commit",
             Self::UnlikeTags => "the advisories of its repository list no such tags",
             Self::BinaryPackage => "possibly a binary package, whose source is unknown",
             Self::UnknownRelease => "from an unknown release of Debian",

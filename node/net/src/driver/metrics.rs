@@ -89,7 +89,7 @@ const GAUGES: [GaugeSource; 11] = [
     },
     GaugeSource {
         name: "outbox",
-        help: "Statements and proofs waiting to be published",
+        help: "Statements and evidence waiting to be published",
         value: |status| status.feeds.outbox as u64,
     },
     GaugeSource {
@@ -170,7 +170,7 @@ impl Metrics {
         register(
             registry,
             "statements_received",
-            "Statements and proofs from peers, by result",
+            "Statements and evidence from peers, by result",
             self.ingested.clone(),
         );
         register(registry, "gossip_received", "Gossip messages, by result", self.gossip.clone());

@@ -77,7 +77,7 @@ pub enum ExtraError {
     LfsPointer,
     #[error("its files are as built, but some are missing, and Assize cannot tell whether npm's pattern `{}` leaves them out", escape_line(.0))]
     NpmPattern(String),
-    #[error("`{}` is a release, and a release cannot be pinned", escape_line(.0))]
+    #[error("`{}` is a signed release, and such a release cannot be pinned", escape_line(.0))]
     PinnedRelease(String),
     #[error("the commit lacks `{}`", escape_line(&.0.to_string_lossy()))]
     NotCommitted(std::path::PathBuf),
