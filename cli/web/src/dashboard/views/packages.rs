@@ -94,7 +94,7 @@ pub(super) fn table<'r>(caption: &str, rows: impl IntoIterator<Item = &'r Row>) 
                 td {
                     (Plain(builders(agreeing)))
                     @if !dissenters.is_empty() { " " span.error { "≠ " (Plain(builders(dissenters))) } }
-                    @if let Some(fault) = fault { p.error { (Plain(report::packages::warning(fault))) } }
+                    @if let Some(fault) = fault { p { (page::prose(&report::packages::warning(fault))) } }
                 }
             } @else {
                 td {} td.dim { "being judged" } td {}
