@@ -77,7 +77,8 @@ fn restored_backup_keeps_the_rule_that_its_user_has_agreed_to() {
     let club = club_with_user();
     club.exits(10, "alice group change --remove bob carol --yes --push $DEST/alice; dave fetch b");
 
-    club.ok("dave key show; dave key backup saved; erin key restore saved");
+    club.ok("dave key show; cp alice/keys/attester dave/keys/admin; dave key backup saved");
+    club.ok("erin key restore saved; cmp dave/keys/admin erin/keys/admin");
     club.ok("erin --json group show").has(&agreed(1));
 }
 

@@ -59,8 +59,8 @@ pub(crate) enum KeyCommand {
     Decrypt,
     /// Back up the key, its feed and the settings to a new directory
     ///
-    /// The settings are the roster, the peers, the configuration, the node's key, your group, and
-    /// your unencrypted logins for mirrors. Only you can read the directory.
+    /// The settings are the roster, the peers, the configuration, the keys of the node and the admin,
+    /// your group, and your unencrypted logins for mirrors. Only you can read the directory.
     /// An encrypted key stays encrypted.
     #[command(after_help = examples!("assize key backup key-backup"))]
     Backup {

@@ -113,7 +113,7 @@ pub(super) fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
 
 /// Returns the files that a restored node needs to find its peers, reach the same verdicts, and keep
 /// its group private and whole. Each entry pairs a name in the backup with a local path.
-fn settings(context: &Context) -> [(&'static str, PathBuf); 10] {
+fn settings(context: &Context) -> [(&'static str, PathBuf); 11] {
     let home = context.machine.home();
     let config = Some(context.machine.config_file().to_owned()).filter(|path| path.exists());
     [
@@ -128,6 +128,7 @@ fn settings(context: &Context) -> [(&'static str, PathBuf); 10] {
         ("group.json", context.machine.group_file().path().into()),
         ("peers.json", PeersFile::new(home).path().into()),
         ("config.jsonnet", config.unwrap_or_else(|| home.join("config.jsonnet"))),
+        ("admin.secret", context.machine.keys().admin_path()),
         ("node.secret", context.machine.keys().node_path()),
     ]
 }
