@@ -106,7 +106,7 @@ impl<S: Subscriber> Layer<S> for Printer {
         }
     }
 }
-//BLANK
+
 #[cfg(test)]
 mod tests {
     #[test]

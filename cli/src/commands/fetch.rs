@@ -89,7 +89,7 @@ impl Fetch {
         let plan = call.plan_fetch_of(&store, &self.project.get(), &attributes, request, |plan| {
             explain(context, plan);
             if is_outsider {
-                context.tell("waiting for the members' votes; they build on their own, and take requests only from each other");
+                context.tell("waiting for more votes; members build on their own schedule, because only a member can request a build");
             } else {
                 context.tell("waiting for more votes, and asking the rebuilders that trust this machine for them");
             }

@@ -216,16 +216,16 @@ pub(crate) fn change(
     }
     document::write_source(&path(project), &text)
 }
-//BLANK
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    //BLANK
+
     #[test]
     fn lines_are_read_as_people_type_them() {
         let directory = tempfile::tempdir().unwrap();
         let project = directory.path().real().unwrap();
-        //BLANK
+
         for (typed, expected) in [
             ("make  --env\tSTAGE # for deploy", Ok("make env STAGE")),
             ("make env '*'", Ok("make env *")),

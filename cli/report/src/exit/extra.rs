@@ -44,7 +44,7 @@ impl From<&ExtraError> for CliError {
                 "run `assize init`, or name a project with `-f PATH`; `assize upgrade` renews installed programs, and `assize use --update` pinned tools",
             ),
             ExtraError::Unreached(_) | ExtraError::NodesUnreached => with(Code::Unreachable).hint(TRY_LATER),
-            ExtraError::LinkUnanswered => with(Code::Unreachable).hint("ask a member for the link from `assize group show --link`, and pass it to `assize join`; a private group needs its current secret, which is not stored with a project's pinned tools"),
+            ExtraError::LinkUnanswered => with(Code::Unreachable).hint("try again if the link is only seconds old, or ask a member for the link from `assize group show --link`, and pass it to `assize join`; a private group needs its current secret, which is not stored with a project's pinned tools"),
             ExtraError::LinkUnreachable(_) => with(Code::Unreachable).hint("check your network, and ask a member to run `assize node start`, or for the current link"),
             ExtraError::RuleNotAgreed => with(Code::Pending).hint(crate::agreement::REVIEW),
             ExtraError::SecondSigner(_) => with(Code::Key).hint("build for this key in a store of its own, with `--home DIR`"),
