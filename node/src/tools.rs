@@ -20,7 +20,7 @@ use serde::Serialize;
 pub use self::files::Stored;
 use crate::sets::Pin;
 
-/// The file that marks the top of a project. In format 1, it has all pins.
+/// The file that marks the top of a project. In format 1, it has all pinned tools.
 pub const FILE: &str = access::pins::TOOLS_FILE;
 
 /// The directory beside [`FILE`], with one file for each tool.
@@ -54,10 +54,10 @@ pub struct Source {
     pub is_exact: bool,
 }
 
-/// The different pins of each tool on which the sides of a merge disagree.
+/// The pinned builds of each tool on which the sides of a merge disagree.
 pub type Conflicts = BTreeMap<String, Vec<Tool>>;
 
-/// A reason why a project's pins cannot be used. It travels inside an [`io::Error`].
+/// A reason why a project's pinned tools cannot be used. It travels inside an [`io::Error`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Fault {
@@ -89,6 +89,7 @@ impl From<Fault> for io::Error {
 
 /// Returns the nearest directory with a file of this name, from the current one upwards.
 pub(crate) fn nearest(name: &str) -> Option<PathBuf> {
+    // A shell can be in a directory that has been deleted, which belongs to no project.
     env::current_dir()
         .ok()?
         .ancestors()
@@ -104,8 +105,10 @@ impl Tool {
 
     /// Returns the version, or else the first few characters of the hash.
     pub fn short(&self) -> String {
-        let hash = || format!("{:.16}", self.nar.to_string());
-        self.version.as_ref().map_or_else(hash, Name::to_string)
+        match &self.version {
+            Some(version) => version.to_string(),
+            None => format!("{:.16}", self.nar.to_string()),
+        }
     }
 }
 

@@ -16,6 +16,7 @@ use protocol::{
 use run::profile::{Installed, refuted};
 use serde::{Deserialize, Serialize};
 use store::Store;
+use tracing::warn;
 use trust::{
     resolve::{NodeState, OutputSource, Resolution},
     results::{Details, verdict::Support},
@@ -94,6 +95,18 @@ impl Step {
         }
     }
 
+    /// Returns `true` if this machine has executed the step, and has got other outputs.
+    fn is_refuted(&self, store: &Store) -> bool {
+        match store.realisation(&self.action) {
+            Ok(built) => built.is_some_and(|built| !self.matches(&built.outputs)),
+            // One unreadable result must not keep other programs from being stopped.
+            Err(error) => {
+                warn!(action = %self.action, %error, "cannot read the result of a step");
+                false
+            }
+        }
+    }
+
     /// Returns `true` if these outputs include the ones on which the program relies.
     pub(crate) fn matches(&self, outputs: &Outputs) -> bool {
         self.outputs.iter().all(|nar| outputs.values().any(|output| output.nar == *nar))
@@ -123,10 +136,10 @@ impl Trail {
             }
             NodeState::Execute { .. } | NodeState::Blocked { .. } => None,
         });
-        let is_voted = |state: &NodeState| {
-            matches!(state, NodeState::Accepted { by: OutputSource::Quorum, .. })
-        };
-        let is_local = !resolution.nodes.iter().any(|node| is_voted(&node.state));
+        let is_local = !resolution
+            .nodes
+            .iter()
+            .any(|node| matches!(node.state, NodeState::Accepted { by: OutputSource::Quorum, .. }));
         Self { is_local, ..Self::new(steps.collect()) }
     }
 
@@ -141,16 +154,24 @@ impl Trail {
     }
 
     fn read_file(path: &Path) -> Option<Self> {
-        let text = document::read(path, BYTES_MAX).ok()??;
-        FORMAT.check_json(&text).ok()?;
-        serde_json::from_str(&text).ok()
+        Self::try_read_file(path).unwrap_or_else(|error| {
+            warn!(?path, %error, "cannot read the steps of a program");
+            None
+        })
     }
 
-    /// Replaces the trail of a program, and with it any proof against the earlier one.
+    fn try_read_file(path: &Path) -> io::Result<Option<Self>> {
+        let Some(text) = document::read(path, BYTES_MAX)? else { return Ok(None) };
+        FORMAT.check_json(&text)?;
+        Ok(Some(serde_json::from_str(&text)?))
+    }
+
+    /// Replaces the trail of a program, and clears the mark that the earlier trail was refuted.
     pub(crate) fn save(&self, home: &Path, program: &Installed) -> io::Result<()> {
         if Self::read(home, program).as_ref() == Some(self) {
             return Ok(());
         }
+
         let directory = home.join(DIRECTORY);
         fs::create_dir_all(&directory)?;
         document::write(&directory.join(program.fingerprint()), &serde_json::to_vec(self)?)?;
@@ -160,15 +181,26 @@ impl Trail {
 
 /// Stops the programs that rely on other outputs than this machine has just got for these actions.
 pub(crate) fn mark_refuted(store: &Store, executed: &[ActionId]) -> io::Result<()> {
-    let executed = BTreeSet::from_iter(executed);
-    let is_refuted = |step: &Step| {
-        executed.contains(&step.action)
-            && matches!(store.realisation(&step.action), Ok(Some(built)) if !step.matches(&built.outputs))
+    if executed.is_empty() {
+        return Ok(());
+    }
+
+    let files = match fs::read_dir(store.home().join(DIRECTORY)) {
+        Ok(files) => files,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        // The build has succeeded, and must not fail because of the installed programs.
+        Err(error) => {
+            warn!(%error, "cannot list the trails of the installed programs");
+            return Ok(());
+        }
     };
 
-    let files = fs::read_dir(store.home().join(DIRECTORY)).into_iter().flatten().flatten();
-    for file in files.filter(|_| !executed.is_empty()) {
-        if Trail::read_file(&file.path()).is_some_and(|trail| trail.steps.iter().any(is_refuted)) {
+    let executed = BTreeSet::from_iter(executed);
+    for file in files {
+        let file = file?;
+        let Some(trail) = Trail::read_file(&file.path()) else { continue };
+        if trail.steps.iter().any(|step| executed.contains(&step.action) && step.is_refuted(store))
+        {
             refuted::set(store.home(), &file.file_name().to_string_lossy(), true)?;
         }
     }

@@ -32,7 +32,8 @@ impl Agreement {
         home.join("agreed.json")
     }
 
-    /// A store of an earlier release has no file. It has agreed to the rule that it is using.
+    /// Reads the agreement. A store from an earlier version of Assize has no file, and counts as
+    /// having agreed to the rule that it is using.
     pub fn read(home: &Path, chain: &Chain) -> io::Result<Self> {
         let stored = Records(Self::path(home)).read()?.remove(&record(chain));
         Ok(stored.unwrap_or_else(|| Self::implied(chain)))
@@ -142,7 +143,7 @@ pub fn with_former_members(
 
     for key in agreement.relayed_members(&group.chain).into_iter().filter(|key| Some(*key) != own) {
         let name = Name::new(bare(&key)).expect("base32 is valid in a name");
-        // The user may trust that key under a name of their own.
+        // This fails if the user trusts the key under another name, so the node follows it anyway.
         let _ = roster.add(name, Attester::new(key));
     }
     Ok(roster)

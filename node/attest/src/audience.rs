@@ -69,6 +69,8 @@ impl Audience {
         ]
     }
 
+    /// Reads the audience. An unreadable file may belong to a private group, so an error results
+    /// in [`Audience::Nobody`].
     pub fn read(home: &Path) -> Self {
         Self::try_read(home).unwrap_or(Self::Nobody)
     }
@@ -78,14 +80,17 @@ impl Audience {
         let Some(group) = GroupFile::new(home).read().map_err(io::Error::other)? else {
             return Ok(if is_marked { Self::Nobody } else { Self::Everyone });
         };
+
         let document = group.chain.current();
         if let Some(secret) = document.secret() {
             return Ok(Self::Group(secret));
         }
+
         let logins = logins(home).read::<String>()?;
-        Ok(match is_marked || logins.keys().any(|address| is_login_for(address, &group)) {
-            true => document.secret_from_signature().map_or(Self::Nobody, Self::Group),
-            false => Self::Everyone,
-        })
+        let is_private = is_marked || logins.keys().any(|address| is_login_for(address, &group));
+        if !is_private {
+            return Ok(Self::Everyone);
+        }
+        Ok(document.secret_from_signature().map_or(Self::Nobody, Self::Group))
     }
 }

@@ -98,29 +98,38 @@ impl VerifiedTail {
         successor(self.0.last()?)
     }
 
-    /// Returns the proof of a fork, if these entries contradict some that are known.
+    /// Returns the evidence of a fork, if these entries contradict some that are known.
     pub fn contradiction(&self, known: &[Signed]) -> Option<Equivocation> {
-        let is_near =
-            |one: &Signed, other: &Signed| one.statement().seq.abs_diff(other.statement().seq) <= 1;
-        let pairs = self.0.iter().flat_map(|new| known.iter().map(move |old| (old, new)));
-        pairs
-            .filter(|(old, new)| is_near(old, new))
-            .find_map(|(old, new)| Equivocation::new(old.clone(), new.clone()).ok())
+        for new in &self.0 {
+            for old in known {
+                // Only entries at the same or at adjacent positions can contradict each other.
+                if old.statement().seq.abs_diff(new.statement().seq) <= 1
+                    && let Ok(fork) = Equivocation::new(old.clone(), new.clone())
+                {
+                    return Some(fork);
+                }
+            }
+        }
+        None
     }
 
     /// Adds the report, whose page is `archive`.
     pub fn complete(self, archive: &[u8]) -> Option<Briefing> {
-        let report =
-            page::parse(archive).filter(|_| NarHash::from_archive(archive) == self.page().nar)?;
+        let report = page::parse(archive)?;
+        if NarHash::from_archive(archive) != self.page().nar {
+            return None;
+        }
         self.with_report(report)
     }
 
     fn with_report(self, report: Report) -> Option<Briefing> {
         let first = self.0[0].statement();
         let mut others = report.earlier_statements(first)?;
-        let is_claim =
-            |signed: &&Signed| matches!(signed.statement().body, Body::Built(_) | Body::Failed(_));
-        others.extend(self.0.iter().filter(|signed| !is_claim(signed)).cloned());
+        for signed in &self.0 {
+            if !matches!(signed.statement().body, Body::Built(_) | Body::Failed(_)) {
+                others.push(signed.clone());
+            }
+        }
         Some(Briefing { report, page: self.page(), tail: self.0, others })
     }
 }

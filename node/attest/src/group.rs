@@ -36,14 +36,13 @@ impl Membership {
     /// Forgets the link's mirror if the admins have removed it. Another mirror on the same host takes
     /// its place, because the user has allowed that host, even in a private network.
     pub fn forget_removed_address(&mut self) {
-        let lists = |version: &Document, url: &String| version.terms().mirrors.contains(url);
-        let current = self.chain.current();
-        let removed = self.address.take_if(|url| {
-            !lists(current, url) && self.chain.versions().iter().any(|version| lists(version, url))
-        });
-        if let Some(removed) = removed {
-            let mut mirrors = current.terms().mirrors.iter();
-            self.address = mirrors.find(|url| origin(url).eq(origin(&removed))).cloned();
+        let Some(address) = &self.address else { return };
+        let mirrors = &self.chain.current().terms().mirrors;
+        let was_listed =
+            self.chain.versions().iter().any(|version| version.terms().mirrors.contains(address));
+
+        if was_listed && !mirrors.contains(address) {
+            self.address = mirrors.iter().find(|url| origin(url).eq(origin(address))).cloned();
         }
     }
 }
@@ -85,8 +84,8 @@ impl GroupFile {
     pub fn read(&self) -> Result<Option<Membership>, TrustStateError> {
         // A node reads the file all the time, and parsing verifies every signature.
         static LAST: Mutex<Option<Parsed>> = Mutex::new(None);
-        let failed = |error| self.failed("read", error);
         let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+        // Without a stamp, the file is read below, which reports any error.
         let stamp = change_stamp(&self.path).ok();
         if let Some(known) =
             last.as_ref().filter(|known| known.path == self.path && Some(known.stamp) == stamp)
@@ -94,10 +93,12 @@ impl GroupFile {
             return Ok(Some(known.membership.clone()));
         }
 
-        let Some(text) = document::read(&self.path, FILE_BYTES_MAX).map_err(failed)? else {
+        let Some(text) = document::read(&self.path, FILE_BYTES_MAX)
+            .map_err(|error| self.failed("read", error))?
+        else {
             return Ok(None);
         };
-        let membership = parse(&text).map_err(failed)?;
+        let membership = parse(&text).map_err(|error| self.failed("read", error))?;
         *last = stamp.map(|stamp| Parsed {
             path: self.path.clone(),
             stamp,
@@ -117,10 +118,10 @@ impl GroupFile {
             let documents = chain.versions().iter().map(ToString::to_string).collect();
             let text = serde_json::json!(Stored { version: FORMAT.version, address, documents })
                 .to_string();
-            match text.len() as u64 {
-                ..=FILE_BYTES_MAX => Ok(((), text)),
-                _ => Err(failed("write", io::ErrorKind::FileTooLarge.into())),
+            if text.len() as u64 > FILE_BYTES_MAX {
+                return Err(failed("write", io::ErrorKind::FileTooLarge.into()));
             }
+            Ok(((), text))
         })
     }
 
@@ -134,13 +135,15 @@ fn parse(text: &str) -> io::Result<Membership> {
     let Stored { address, documents, .. } = serde_json::from_str(text)?;
     let (first, later) =
         documents.split_first().ok_or_else(|| io::Error::other("`documents` is empty"))?;
-    let parse = |text: &String| Document::parse(text.as_bytes());
+
     // The time was checked at the adoption. A clock that goes back must not damage the file.
-    let chain = parse(first).and_then(|first| {
-        let mut chain = Chain::new(first, u64::MAX)?;
-        later.iter().try_for_each(|next| chain.adopt(parse(next)?, u64::MAX)).map(|()| chain)
-    });
-    Ok(Membership { chain: chain.map_err(io::Error::other)?, address })
+    let first = Document::parse(first.as_bytes()).map_err(io::Error::other)?;
+    let mut chain = Chain::new(first, u64::MAX).map_err(io::Error::other)?;
+    for text in later {
+        let next = Document::parse(text.as_bytes()).map_err(io::Error::other)?;
+        chain.adopt(next, u64::MAX).map_err(io::Error::other)?;
+    }
+    Ok(Membership { chain, address })
 }
 
 /// Returns the user's roster with the members of the group, for the store in `home`.

@@ -1,6 +1,7 @@
 //! Combines the roster, the policy and the store into the input for [`trust::verdict::judge`],
 //! which makes the decisions.
 
+mod detached;
 mod executions;
 mod group;
 mod results;
@@ -21,7 +22,7 @@ use protocol::{
     id::{ActionId, DerivationId, NarHash},
     key::AttesterKey,
     name::Name,
-    statement::{Body, Signed, Statement},
+    statement::Signed,
 };
 use store::{LookupError, Realisation, Store};
 use trust::{
@@ -36,6 +37,7 @@ use trust::{
     verdict::{Verdict, judge},
 };
 
+use self::detached::{apply_detached, is_after_feed};
 use crate::{
     Retractions,
     news::{self, Obstacle},
@@ -151,7 +153,8 @@ pub trait Excerpts: Send + Sync {
     }
 }
 
-/// The excerpts for a policy under which no dissent stops an output. Neither may a withheld claim.
+/// The excerpts for a policy under which no dissent stops an output. An unavailable claim could
+/// at worst be a dissent, so it does not stop an output either.
 struct Available(Arc<dyn Excerpts>);
 
 impl Excerpts for Available {
@@ -202,11 +205,13 @@ impl TrustState {
         if let Some(own) = &own {
             roster.check_own(own).map_err(TrustStateError::Own)?;
         }
+
         let now = crate::now();
         let policy = match policy {
             Some(policy) => Policy::compile(policy, &roster, now)?,
             None => Policy::default_for(&roster, now),
         };
+
         let attesters = store.attesters()?;
         // Read the heads first, so that the statuses include every retraction up to these heads.
         let mut heads: Vec<_> =
@@ -218,20 +223,19 @@ impl TrustState {
                 key_statuses.apply(&Evidence::Statement(signed.clone()));
             }
         }
+
         let detached = apply_detached(&store, excerpts.as_deref(), evidence, &mut key_statuses)?;
         // The age of a feed says nothing about statements that are not in it.
         let undated: BTreeSet<_> =
             detached.values().flatten().map(|claim| claim.attester).collect();
         heads.retain(|head| !undated.contains(&head.attester()));
         let voters = Voters::new(&roster, own, &key_statuses, now).with_heads(heads.clone(), now);
-        heads.retain(|head| {
-            news::is_ahead(key_statuses.get(&head.attester()).unwrap_or(&Default::default()), head)
-        });
-        let ahead = heads.iter().filter_map(|head| voters.name_of(&head.attester()));
-        let obstacles = ahead.map(|name| (name.clone(), Obstacle::Future)).collect();
+        let obstacles = clock_obstacles(&heads, &voters, &key_statuses);
+
         let holds = policy.package_policies().any(|package| package.dissent() == Dissent::Hold);
         let excerpts =
             excerpts.map(|excerpts| if holds { excerpts } else { Arc::new(Available(excerpts)) });
+
         let retractions = Retractions::load(&store, own.as_ref())?;
         let state = Self {
             store,
@@ -413,55 +417,30 @@ impl TrustState {
     }
 }
 
-/// Applies the evidence in a release file, and returns its claims. Its statements are not part of
-/// any feed here, so they can neither retract nor contradict statements in the store.
-fn apply_detached(
-    store: &Store,
-    excerpts: Option<&dyn Excerpts>,
-    evidence: &[Evidence],
-    statuses: &mut KeyStatuses,
-) -> Result<Detached, LookupError> {
-    let mut in_file = KeyStatuses::default();
-    evidence.iter().for_each(|item| in_file.apply(item));
-    let mut detached = Detached::new();
-    for item in evidence {
-        let Evidence::Statement(signed) = item else {
-            statuses.apply(item);
-            continue;
-        };
-        let Statement { attester, seq, body, .. } = signed.statement();
-        if !is_after_feed(store, excerpts, signed)? {
-            continue;
-        }
-        if matches!(body, Body::Succeed { .. }) {
-            statuses.apply(item);
-        } else if let Some(claim) = ActionClaim::from_statement(signed)
-            && in_file.get(attester).is_none_or(|status| status.retraction(*seq).is_none())
-            && let Some(light) =
-                excerpts.map_or(Some(Vec::new()), |excerpts| excerpts.claims(&claim.action))
-            && store
-                .claims(&claim.action)?
-                .iter()
-                .chain(&light)
-                .all(|other| other.statement().attester != *attester)
+/// Returns an obstacle for each voter whose feed has a time in the future.
+fn clock_obstacles(
+    heads: &[Head],
+    voters: &Voters,
+    statuses: &KeyStatuses,
+) -> BTreeMap<Name, Obstacle> {
+    let mut obstacles = BTreeMap::new();
+    for head in heads {
+        let key = head.attester();
+        if news::is_ahead(statuses.get(&key).unwrap_or(&Default::default()), head)
+            && let Some(name) = voters.name_of(&key)
         {
-            detached.entry(claim.action).or_default().push(claim);
+            obstacles.insert(name.clone(), Obstacle::Future);
         }
     }
-    crate::check_anchors(store, statuses).map(|()| detached)
+    obstacles
 }
 
-/// Returns `true` if a statement comes after the local copy of its feed. For all earlier entries,
-/// the local copy decides, because a thief could have signed other versions of them.
-fn is_after_feed(
-    store: &Store,
-    excerpts: Option<&dyn Excerpts>,
-    signed: &Signed,
-) -> Result<bool, LookupError> {
-    let key = signed.statement().attester;
-    let mut light = excerpts.iter().flat_map(|excerpts| excerpts.feeds()).map(|(head, _)| head);
-    let head = light.find(|head| head.attester() == key).map_or_else(|| store.head(&key), Ok)?;
-    Ok(!head.has_ended() && signed.statement().seq >= head.len())
+/// Returns the claims about an action outside the store, or `None` if some are unavailable.
+fn excerpted_claims(excerpts: Option<&dyn Excerpts>, action: &ActionId) -> Option<Vec<Signed>> {
+    match excerpts {
+        Some(excerpts) => excerpts.claims(action),
+        None => Some(Vec::new()),
+    }
 }
 
 /// Returns the name of an action's package, which determines the part of the policy that applies.
@@ -491,11 +470,10 @@ impl OutputLookup for Knowledge<'_> {
 
     fn claims(&mut self, action: &ActionId) -> Result<Vec<ActionClaim>, LookupError> {
         // An unavailable claim may be a dissent, so no other claim may count without it.
-        let Some(light) =
-            self.excerpts.map_or(Some(Vec::new()), |excerpts| excerpts.claims(action))
-        else {
+        let Some(light) = excerpted_claims(self.excerpts, action) else {
             return Ok(Vec::new());
         };
+
         let detached = self.detached.get(action).into_iter().flatten().cloned();
         let stored = self.store.claims(action)?;
         let claims = stored.iter().chain(&light).filter_map(ActionClaim::from_statement);

@@ -1,7 +1,7 @@
 //! The access that a project declares for its pinned tools, in `assize-tools/access.txt`.
 //!
 //! Each line has a command, an option of `assize allow`, and its value, as in `make env STAGE`. No
-//! program can write to that directory, and earlier releases read only the JSON files in it.
+//! program can write to that directory, and earlier versions of Assize read only its JSON files.
 
 use std::{
     collections::BTreeMap,
@@ -41,7 +41,7 @@ pub fn path(project: &Path) -> PathBuf {
 }
 
 fn read_text(project: &Path) -> io::Result<Option<String>> {
-    // With pins of format 1, nothing else has checked the directory.
+    // With pinned tools in format 1, nothing else has checked the directory.
     if !project.join(DIRECTORY).symlink_metadata().is_ok_and(|metadata| metadata.is_dir()) {
         return Ok(None);
     }
@@ -193,7 +193,7 @@ pub(crate) fn change(
     command: &Name,
     change: impl FnOnce(&mut Access),
 ) -> io::Result<()> {
-    // Some shared file systems have no locks.
+    // Some shared file systems have no locks, so the change goes ahead without one.
     let _turn = platform::locks::hold(project);
     let mut missing = read(project)?.remove(command).unwrap_or_default();
     change(&mut missing);

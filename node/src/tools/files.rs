@@ -1,4 +1,4 @@
-//! Reads and writes the files of a project's pins.
+//! Reads and writes the files of a project's pinned tools.
 
 use std::{
     collections::BTreeMap,
@@ -18,7 +18,7 @@ use super::{
 /// Maximum size of one file, in bytes.
 const FILE_BYTES_MAX: u64 = 256 << 10;
 
-/// Maximum size of all pins in the directory, in bytes. The hook reads them at each prompt.
+/// Maximum size of all pinned tools in the directory, in bytes. The hook reads them at each prompt.
 const DIRECTORY_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of entries in the directory.
@@ -30,7 +30,7 @@ const KEEP: &str = ".keep";
 /// The contents of files, by their paths.
 type Texts = BTreeMap<PathBuf, String>;
 
-/// The pins as their files have them, which may be in the middle of a merge.
+/// The pinned tools as their files have them, which may be in the middle of a merge.
 #[derive(Clone)]
 pub struct Stored {
     /// The tools without a conflict.
@@ -53,13 +53,15 @@ pub(super) fn read_file(path: &Path) -> io::Result<Option<String>> {
     document::read(path, FILE_BYTES_MAX).map_err(damaged(path))
 }
 
-/// Returns the pins in a directory, without the files that editors and merge tools leave there.
+/// Returns the pinned tools in a directory, without the files that editors and merge tools
+/// leave there.
 fn read_directory(directory: &Path) -> io::Result<Texts> {
     match directory.symlink_metadata() {
         Ok(metadata) if metadata.is_dir() => {}
         Ok(_) => return Err(damaged(directory)(io::Error::other("it is not a directory"))),
         Err(_) => return Err(Fault::NoDirectory(directory.into()).into()),
     }
+
     let mut texts = Texts::new();
     let mut bytes = 0;
     for (index, entry) in fs::read_dir(directory).map_err(damaged(directory))?.enumerate() {
@@ -96,19 +98,22 @@ fn parse_side<T>(
     side: Side,
     parse: fn(&str) -> io::Result<T>,
 ) -> io::Result<Option<T>> {
-    let parsed = || {
-        if !merging::has_markers(text) {
-            return parse(text).map(Some);
-        }
-        let sides = Sides::split(text)?;
-        let text = side(&sides).ok_or(io::ErrorKind::NotFound)?;
-        (!text.trim().is_empty()).then(|| parse(text)).transpose()
+    if !merging::has_markers(text) {
+        return parse(text).map(Some).map_err(damaged(path));
+    }
+
+    let sides = Sides::split(text).map_err(damaged(path))?;
+    let Some(text) = side(&sides) else {
+        return Err(damaged(path)(io::ErrorKind::NotFound.into()));
     };
-    parsed().map_err(damaged(path))
+    if text.trim().is_empty() {
+        return Ok(None);
+    }
+    parse(text).map(Some).map_err(damaged(path))
 }
 
 impl Stored {
-    /// Returns the pins that apply in the current directory.
+    /// Returns the pinned tools that apply in the current directory.
     pub fn find() -> io::Result<Option<Self>> {
         nearest(FILE).map_or(Ok(None), Self::read)
     }
@@ -118,6 +123,7 @@ impl Stored {
         let tools =
             Tools { access: super::declared::read(&directory)?, directory, tools: BTreeMap::new() };
         let mut stored = Self { tools, conflicts: Conflicts::new(), top, files: None };
+
         let ours = stored.read_side(|sides| Some(&sides.ours))?;
         let Merged { tools, conflicts } = if stored.unmerged().is_some() {
             let theirs = stored.read_side(|sides| Some(&sides.theirs))?;
@@ -127,6 +133,7 @@ impl Stored {
         } else {
             merging::merge(&ours, &[], None)
         };
+
         stored.tools.tools = tools;
         Ok(Some(Self { conflicts, ..stored }))
     }
@@ -137,6 +144,7 @@ impl Stored {
             Some(Top::Whole(tools)) => return Ok(tools),
             Some(Top::Marker) => {}
         }
+
         if self.files.is_none() {
             self.files = Some(read_directory(&self.tools.directory.join(DIRECTORY))?);
         }
@@ -156,14 +164,17 @@ impl Stored {
 
     /// Returns the tools, unless a merge is unfinished.
     pub fn into_tools(self) -> io::Result<Tools> {
+        if !self.conflicts.is_empty() {
+            return Err(Fault::Conflicts(self.conflicts).into());
+        }
+
         match self.unmerged() {
-            _ if !self.conflicts.is_empty() => Err(Fault::Conflicts(self.conflicts).into()),
             Some(path) => Err(Fault::Unmerged(path).into()),
             None => Ok(self.tools),
         }
     }
 
-    /// Returns all pins, including those that are in conflict.
+    /// Returns all pinned tools, including those that are in conflict.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Tool> {
         self.tools.tools.values().chain(self.conflicts.values().flatten())
     }
@@ -175,13 +186,12 @@ impl Stored {
 }
 
 /// Replaces `old`, and returns the file and the directory that belong into the next commit. Fails if
-/// another command has written other pins since they were read.
+/// another command has written other tools since they were read.
 pub(crate) fn write(tools: &Tools, old: Option<&Stored>) -> io::Result<Vec<PathBuf>> {
-    // Some shared file systems have no locks.
+    // Some shared file systems have no locks, so the change goes ahead without one.
     let _turn = platform::locks::hold(&tools.directory);
-    let texts = |stored: &Stored| (stored.top.clone(), stored.files.clone());
     let current = Stored::read(tools.directory.clone())?;
-    if current.as_ref().map(texts) != old.map(texts) {
+    if !has_same_files(current.as_ref(), old) {
         return match current.map(Stored::into_tools) {
             Some(Ok(stored)) if stored == *tools => Ok(Vec::new()),
             _ => Err(io::Error::other(
@@ -189,17 +199,13 @@ pub(crate) fn write(tools: &Tools, old: Option<&Stored>) -> io::Result<Vec<PathB
             )),
         };
     }
-    // Older versions of Assize, and jobs that update and commit one file, must keep working. Only
-    // a new tool, or one that moves alone, needs a file of its own.
-    let stays_whole = old.is_some_and(|old| {
-        let was_pinned =
-            |name| old.tools.tools.contains_key(name) || old.conflicts.contains_key(name);
-        old.files.is_none()
-            && tools.tools.iter().all(|(name, tool)| was_pinned(name) && !tool.source.is_exact)
-    });
-    if let Some(text) = formats::format_whole(tools).filter(|_| stays_whole) {
+
+    if old.is_some_and(|old| keeps_single_file(old, tools))
+        && let Some(text) = formats::format_whole(tools)
+    {
         return document::write_source(&tools.path(), &text).map(|()| vec![tools.path()]);
     }
+
     let directory = tools.directory.join(DIRECTORY);
     write_directory(&directory, tools)?;
     // This comes last, so that an interrupted conversion leaves a valid file of format 1.
@@ -207,6 +213,26 @@ pub(crate) fn write(tools: &Tools, old: Option<&Stored>) -> io::Result<Vec<PathB
         document::write_source(&tools.path(), MARKER)?;
     }
     Ok(vec![tools.path(), directory])
+}
+
+fn has_same_files(current: Option<&Stored>, old: Option<&Stored>) -> bool {
+    match (current, old) {
+        (Some(current), Some(old)) => current.top == old.top && current.files == old.files,
+        (None, None) => true,
+        _ => false,
+    }
+}
+
+/// Returns `true` if a project may stay in format 1.
+///
+/// Older versions of Assize, and jobs that update and commit one file, must keep working. Only a
+/// new tool, or one that is updated alone, needs a file of its own.
+fn keeps_single_file(old: &Stored, new: &Tools) -> bool {
+    old.files.is_none()
+        && new.tools.iter().all(|(name, tool)| {
+            let was_pinned = old.tools.tools.contains_key(name) || old.conflicts.contains_key(name);
+            was_pinned && !tool.source.is_exact
+        })
 }
 
 /// Leaves the files of unchanged tools as they are, because another branch may change those.
@@ -219,23 +245,32 @@ fn write_directory(directory: &Path, tools: &Tools) -> io::Result<()> {
     if directory.symlink_metadata().is_err() {
         fs::create_dir(directory).map_err(damaged(directory))?;
     }
+
     let mut stale = Vec::new();
     for (path, text) in read_directory(directory)? {
-        // This fails for a file that is no pin, which must be neither replaced nor removed.
+        // This fails for a file that describes no tool, which must be neither replaced nor removed.
         let old = parse_side(&path, &text, |sides| Some(&sides.ours), formats::parse_tool)?;
-        let old = old.filter(|_| !merging::has_markers(&text));
-        match missing.get(&path) {
-            None => stale.push(path),
-            Some(new)
-                if old.is_some_and(|old| formats::format_tool(&old.name, &old.tool) == *new) =>
-            {
-                missing.remove(&path);
-            }
-            Some(_) => {}
+        let Some(new) = missing.get(&path) else {
+            stale.push(path);
+            continue;
+        };
+        if !merging::has_markers(&text)
+            && old.is_some_and(|old| formats::format_tool(&old.name, &old.tool) == *new)
+        {
+            missing.remove(&path);
         }
     }
+
     let keep = directory.join(KEEP);
-    missing.extend(keep.symlink_metadata().is_err().then(|| (keep, String::new())));
-    missing.iter().try_for_each(|(path, text)| document::write_source(path, text))?;
-    stale.iter().try_for_each(fs::remove_file)
+    if keep.symlink_metadata().is_err() {
+        missing.insert(keep, String::new());
+    }
+
+    for (path, text) in &missing {
+        document::write_source(path, text)?;
+    }
+    for path in stale {
+        fs::remove_file(path)?;
+    }
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! Parses and formats the files of pins.
+//! Parses and formats the files of pinned tools.
 //!
 //! Git reports a conflict whenever two branches insert lines at one place of a file. Format 2
 //! therefore has a file for each tool, with all that the tool needs, and a constant [`super::FILE`].
@@ -69,10 +69,12 @@ pub(super) fn parse_top(text: &str) -> io::Result<Top> {
     FORMAT.check_json(text)?;
     let value: serde_json::Value = protocol::json::from_str(text)?;
     if value["version"] == FORMAT.version {
-        let is_alone = value == json!({ "version": FORMAT.version });
-        let error = || io::Error::other("format 2 has no field other than `version`");
-        return is_alone.then_some(Top::Marker).ok_or_else(error);
+        if value != json!({ "version": FORMAT.version }) {
+            return Err(io::Error::other("format 2 has no field other than `version`"));
+        }
+        return Ok(Top::Marker);
     }
+
     let Whole { group, set, tools, .. } = protocol::json::from_str(text)?;
     let source = Source { set, group, is_exact: false };
     let named = tools.into_iter().map(|(name, Build { version, nar })| Named {
@@ -91,12 +93,16 @@ pub(super) fn parse_tool(text: &str) -> io::Result<Named> {
 /// Returns the file in format 1, if all tools are from one set.
 pub(super) fn format_whole(tools: &Tools) -> Option<String> {
     let set = &tools.tools.values().next()?.source.set;
-    let builds = tools.tools.iter().map(|(name, Tool { version, nar, source })| {
-        (source.set == *set).then(|| (name.clone(), Build { version: version.clone(), nar: *nar }))
-    });
+    let mut builds = BTreeMap::new();
+    for (name, Tool { version, nar, source }) in &tools.tools {
+        if source.set != *set {
+            return None;
+        }
+        builds.insert(name.clone(), Build { version: version.clone(), nar: *nar });
+    }
+
     let group = newest_link(tools.tools.values()).cloned();
-    let whole =
-        Whole { version: 1, group, set: set.clone(), tools: builds.collect::<Option<_>>()? };
+    let whole = Whole { version: 1, group, set: set.clone(), tools: builds };
     Some(serde_json::to_string_pretty(&whole).ok()? + "\n")
 }
 
@@ -111,6 +117,7 @@ pub(super) fn format_tool(name: &str, Tool { version, nar, source }: &Tool) -> S
         ("exact", json!(source.is_exact.then_some(true))),
         ("group", json!(source.group)),
     ];
+
     let present = fields.iter().filter(|(_, value)| !value.is_null());
     let lines = Vec::from_iter(present.map(|(key, value)| format!("  \"{key}\": {value}")));
     format!("{{\n{}\n}}\n", lines.join(",\n"))
@@ -118,14 +125,16 @@ pub(super) fn format_tool(name: &str, Tool { version, nar, source }: &Tool) -> S
 
 /// Returns the name of a tool's file, which is valid and unique on every file system.
 pub(super) fn file_name(name: &str) -> String {
-    let is_plain = |character| matches!(character, 'a'..='z' | '0'..='9' | '-' | '_' | '.');
+    let is_plain =
+        name.chars().all(|character| matches!(character, 'a'..='z' | '0'..='9' | '-' | '_' | '.'));
     let first = name.split('.').next().unwrap_or_default();
+    // Windows reserves these names, with any extension.
     let is_device = matches!(first, "con" | "prn" | "aux" | "nul")
         || first.len() == 4 && matches!(first.trim_end_matches(char::is_numeric), "com" | "lpt");
-    if name.chars().all(is_plain) && !first.is_empty() && !is_device && name.len() <= STEM_CHARS_MAX
-    {
+    if is_plain && !first.is_empty() && !is_device && name.len() <= STEM_CHARS_MAX {
         return format!("{name}.json");
     }
+
     let letters = name.chars().filter(char::is_ascii_alphanumeric).take(STEM_CHARS_MAX);
     let hash = blake3::hash(name.as_bytes()).to_hex();
     format!("{}+{hash:.16}.json", String::from_iter(letters).to_lowercase())

@@ -44,19 +44,18 @@ impl Sides {
         // The base can contain a conflict of its own, whose markers are longer.
         let mut length = 0;
         for line in text.split_inclusive('\n') {
-            let is_marker = |character| run_length(line, character) == length;
             part = match part {
                 Part::Common if run_length(line, '<') >= MARKER_CHARS_MIN => {
                     length = run_length(line, '<');
                     Part::Ours
                 }
-                Part::Ours if is_marker('|') => Part::Base,
-                Part::Ours if is_marker('=') => {
+                Part::Ours if run_length(line, '|') == length => Part::Base,
+                Part::Ours if run_length(line, '=') == length => {
                     sides.base = None;
                     Part::Theirs
                 }
-                Part::Base if is_marker('=') => Part::Theirs,
-                Part::Theirs if is_marker('>') => Part::Common,
+                Part::Base if run_length(line, '=') == length => Part::Theirs,
+                Part::Theirs if run_length(line, '>') == length => Part::Common,
                 _ => {
                     sides.push(part, line);
                     part
@@ -70,15 +69,16 @@ impl Sides {
     }
 
     fn push(&mut self, part: Part, line: &str) {
-        let texts = [
-            (Part::Ours, Some(&mut self.ours)),
-            (Part::Theirs, Some(&mut self.theirs)),
-            (Part::Base, self.base.as_mut()),
-        ];
-        for (own, text) in texts {
-            if let Some(text) = text.filter(|_| part == own || part == Part::Common) {
-                text.push_str(line);
-            }
+        if matches!(part, Part::Common | Part::Ours) {
+            self.ours.push_str(line);
+        }
+        if matches!(part, Part::Common | Part::Theirs) {
+            self.theirs.push_str(line);
+        }
+        if matches!(part, Part::Common | Part::Base)
+            && let Some(base) = &mut self.base
+        {
+            base.push_str(line);
         }
     }
 }
@@ -90,23 +90,20 @@ pub(super) struct Merged {
     pub(super) conflicts: Conflicts,
 }
 
-/// Merges the pins of two sides. Without a base, a tool that only one side has is kept.
+/// Merges the pinned tools of two sides. Without a base, a tool that only one side has is kept.
 pub(super) fn merge(ours: &[Named], theirs: &[Named], base: Option<&[Named]>) -> Merged {
     let mut merged = Merged::default();
     for name in BTreeSet::from_iter(ours.iter().chain(theirs).map(|named| &named.name)) {
         let [ours, theirs] = [ours, theirs].map(|side| pins(side, name));
         let base = base.map(|base| pins(base, name));
-        let is_unchanged = |side: &[&Tool]| {
-            base.as_ref().is_some_and(|base| {
-                base.len() == side.len()
-                    && base.iter().zip(side).all(|(old, new)| old.is_same_build(new))
-            })
-        };
-        let candidates = match (is_unchanged(&ours), is_unchanged(&theirs)) {
-            (true, false) => theirs,
-            (false, true) => ours,
-            _ => [ours, theirs].concat(),
-        };
+
+        let candidates =
+            match (is_unchanged(base.as_deref(), &ours), is_unchanged(base.as_deref(), &theirs)) {
+                (true, false) => theirs,
+                (false, true) => ours,
+                _ => [ours, theirs].concat(),
+            };
+
         let mut builds = distinct(&candidates);
         if builds.len() > 1 {
             merged.conflicts.insert(name.clone(), builds);
@@ -117,11 +114,17 @@ pub(super) fn merge(ours: &[Named], theirs: &[Named], base: Option<&[Named]>) ->
     merged
 }
 
+/// Returns `true` if a side is known to have the same builds of a tool as the base.
+fn is_unchanged(base: Option<&[&Tool]>, side: &[&Tool]) -> bool {
+    let Some(base) = base else { return false };
+    base.len() == side.len() && base.iter().zip(side).all(|(old, new)| old.is_same_build(new))
+}
+
 fn pins<'s>(side: &'s [Named], name: &str) -> Vec<&'s Tool> {
     side.iter().filter(|named| named.name == name).map(|named| &named.tool).collect()
 }
 
-/// Returns one pin for each build: the one with the latest link.
+/// Returns one pinned tool for each build: the one with the latest link.
 fn distinct(candidates: &[&Tool]) -> Vec<Tool> {
     let mut builds: Vec<Tool> = Vec::new();
     for &tool in candidates {

@@ -19,18 +19,31 @@ const WORKTREES_MAX: usize = 256;
 
 /// Returns the directory of a project, and then its counterparts in the other worktrees.
 pub(crate) fn counterparts(project: &Path) -> Vec<PathBuf> {
-    let others = || {
-        let top =
-            project.ancestors().find(|above| above.join(".git").symlink_metadata().is_ok())?;
-        let inner = project.strip_prefix(top).ok()?;
-        let common = repository(top)?;
-        let linked = fs::read_dir(common.join("worktrees")).ok()?.flatten().take(WORKTREES_MAX);
-        let marks = linked.filter_map(|entry| follow(&entry.path().join("gitdir"), ""));
-        let tops = marks.chain([common.clone()]).filter_map(|mark| Some(mark.parent()?.to_owned()));
-        let tops = tops.filter(|other| other != top && repository(other).as_ref() == Some(&common));
-        Some(Vec::from_iter(tops.map(|other| other.iter().chain(inner).collect::<PathBuf>())))
-    };
-    [project.to_owned()].into_iter().chain(others().unwrap_or_default()).collect()
+    let mut directories = vec![project.to_owned()];
+    directories.extend(in_other_worktrees(project).unwrap_or_default());
+    directories
+}
+
+/// Returns `None` unless the project is in a repository with linked worktrees. A worktree whose
+/// files cannot be read is not shown to belong to the repository, so it is left out.
+fn in_other_worktrees(project: &Path) -> Option<Vec<PathBuf>> {
+    let top = project.ancestors().find(|above| above.join(".git").symlink_metadata().is_ok())?;
+    let inner = project.strip_prefix(top).ok()?;
+    let common = repository(top)?;
+
+    let linked = fs::read_dir(common.join("worktrees")).ok()?.flatten().take(WORKTREES_MAX);
+    let git_paths = linked.filter_map(|entry| follow(&entry.path().join("gitdir"), ""));
+
+    let mut directories = Vec::new();
+    for git_path in git_paths.chain([common.clone()]) {
+        if let Some(other) = git_path.parent()
+            && other != top
+            && repository(other).as_ref() == Some(&common)
+        {
+            directories.push(other.iter().chain(inner).collect());
+        }
+    }
+    Some(directories)
 }
 
 /// Returns the directory that a checkout shares with the other worktrees.
@@ -39,10 +52,14 @@ fn repository(top: &Path) -> Option<PathBuf> {
     if mark.symlink_metadata().ok()?.is_dir() {
         return mark.real().ok();
     }
+
     let own = follow(&mark, "gitdir: ")?;
     let all = own.parent().filter(|all| all.ends_with("worktrees"))?;
     let is_registered = follow(&own.join("gitdir"), "")? == mark.real().ok()?;
-    all.parent().filter(|_| is_registered).map(Path::to_owned)
+    if !is_registered {
+        return None;
+    }
+    all.parent().map(Path::to_owned)
 }
 
 /// Returns the real path that a regular file names after `prefix`.

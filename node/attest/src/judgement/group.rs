@@ -50,7 +50,9 @@ impl TrustState {
         cache: &Cache,
     ) -> Result<Summary, LookupError> {
         let mut summary = Summary::read(&self.store, cache, key, Some(group))?;
-        self.excerpted(key).for_each(|signed| summary.add(group, signed.statement()));
+        for signed in self.excerpted(key) {
+            summary.add(group, signed.statement());
+        }
         Ok(summary)
     }
 }

@@ -16,6 +16,7 @@ use protocol::{
     statement::Signed,
 };
 use store::Store;
+use tracing::warn;
 use trust::ledger::ActionClaim;
 
 use super::shelf::Shelf;
@@ -34,9 +35,9 @@ pub(crate) enum Coverage {
 /// The meaning of the entries that lie between a stored feed and its briefing.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Gaps {
-    /// They may have a dissent about any action.
+    /// The skipped entries may contain a dissent about any action.
     Doubted,
-    /// The caller takes from the reports whether they have one.
+    /// The caller learns of any dissent from the reports instead.
     Reported,
 }
 
@@ -60,18 +61,21 @@ impl Excerpts for Briefed {
         if self.gaps == Gaps::Reported {
             return self.available_claims(action);
         }
-        self.doubted.iter().for_each(&self.on_missing);
-        self.light.claims(action).filter(|_| self.doubted.is_empty())
+
+        for key in &self.doubted {
+            (self.on_missing)(key);
+        }
+        let claims = self.light.claims(action);
+        if self.doubted.is_empty() { claims } else { None }
     }
 
     fn available_claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
-        let is_about = |signed: &&Signed| {
-            ActionClaim::from_statement(signed).is_some_and(|claim| claim.action == *action)
-        };
         let mut claims = self.light.available_claims(action).unwrap_or_default();
-        claims.extend(
-            self.briefings.iter().flat_map(|briefing| &briefing.tail).filter(is_about).cloned(),
-        );
+        for signed in self.briefings.iter().flat_map(|briefing| &briefing.tail) {
+            if ActionClaim::from_statement(signed).is_some_and(|claim| claim.action == *action) {
+                claims.push(signed.clone());
+            }
+        }
         Some(claims)
     }
 }
@@ -107,9 +111,8 @@ impl Call {
 
     /// Returns the briefings of some keys and their successors, unless the store has all their entries.
     pub(super) fn briefings(&self, store: &Store, keys: Vec<AttesterKey>) -> Result<Vec<Briefing>> {
-        let stored_successor = |key: &AttesterKey| attest::key_status(store, key).ok()?.successor();
         let mut ahead = Vec::new();
-        for briefing in Briefing::load_all(store.home(), keys, stored_successor) {
+        for briefing in Briefing::load_all(store.home(), keys, |key| stored_successor(store, key)) {
             let key = briefing.head().attester();
             if briefing.head().len() > store.head(&key)?.len() && is_sound(store, &key)? {
                 ahead.push(briefing);
@@ -153,10 +156,10 @@ impl Call {
         let shelf = Shelf::new(self, store);
         let mut verified = Vec::from_iter(tails.iter().filter_map(Tail::verify));
         verified.sort_by_key(|tail| std::cmp::Reverse(tail.head().len()));
-        // All reports take one round trip.
+        // Requesting all reports together takes only one round trip.
         shelf.load(&Vec::from_iter(BTreeSet::from_iter(verified.iter().map(|tail| tail.page()))));
 
-        let mut coverage = Coverage::WholeFeeds;
+        let mut has_new_successor = false;
         for tail in verified {
             let key = tail.head().attester();
             let known = Briefing::load(store.home(), &key);
@@ -171,14 +174,15 @@ impl Call {
             if let Some(briefing) = page.and_then(|archive| tail.complete(&archive)) {
                 briefing.save(store.home())?;
                 if briefing.successor().is_some() {
-                    coverage = Coverage::NewSuccessor;
+                    has_new_successor = true;
                 }
             }
         }
-        if matches!(coverage, Coverage::NewSuccessor) {
-            return Ok(coverage);
+        if has_new_successor {
+            return Ok(Coverage::NewSuccessor);
         }
 
+        let mut coverage = Coverage::WholeFeeds;
         for Tail { key, len, .. } in tails {
             if store.head(key)?.len() >= *len {
                 continue;
@@ -198,4 +202,16 @@ impl Call {
 fn is_sound(store: &Store, key: &AttesterKey) -> Result<bool> {
     let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
     Ok(proofs.revoked_since.is_none() && !proofs.has_equivocated)
+}
+
+/// Returns the successor that a key's stored feed names.
+fn stored_successor(store: &Store, key: &AttesterKey) -> Option<AttesterKey> {
+    match attest::key_status(store, key) {
+        Ok(status) => status.successor(),
+        // The key's briefing may still name the successor.
+        Err(error) => {
+            warn!(%key, %error, "cannot read the status of a key");
+            None
+        }
+    }
 }

@@ -6,6 +6,7 @@ use eval::{Evaluation, Mode};
 use local::tree::Tree;
 use protocol::output::Output;
 use serde_json::{Value, json};
+use tracing::debug;
 use trust::{
     group::{
         Document, PackageSet,
@@ -24,7 +25,8 @@ use crate::{
     set_updates::Versions,
 };
 
-/// Number of replaced sets whose tables stay in a report, because projects are likely to have pinned them.
+/// Number of replaced sets whose tables stay in a report, because projects are likely to
+/// have locked them.
 pub(crate) const RECENT_SETS: usize = 3;
 
 /// The usual number of names in one page.
@@ -51,7 +53,8 @@ impl From<Unavailable> for Error {
     }
 }
 
-/// A later release may add fields, but an entry of another shape names nothing.
+/// Parses the entries of a catalogue. A later version of Assize may add fields, which are ignored.
+/// An entry of any other shape is skipped.
 pub(crate) fn parse_offers(entries: Entries) -> Offers {
     entries
         .into_iter()
@@ -86,12 +89,16 @@ impl Shelf {
         name: &str,
     ) -> Result<Option<Offer>, Unavailable> {
         let found = table::find(&|pages| self.load(pages), &[(catalogue, name)]).remove(0)?;
+        // As in `parse_offers`, an entry of an unknown shape counts as absent.
         Ok(found.and_then(|value| serde_json::from_value(value).ok()))
     }
 
     pub(crate) fn catalogue(&self, first: Output) -> Result<Contents, Unavailable> {
         let table::Contents { entries, pages, gap } = table::read(&|pages| self.load(pages), first);
-        gap.map_or(Ok(Contents { offers: parse_offers(entries), pages }), Err)
+        if let Some(gap) = gap {
+            return Err(gap);
+        }
+        Ok(Contents { offers: parse_offers(entries), pages })
     }
 }
 
@@ -111,11 +118,15 @@ impl Call {
 
     /// Returns `true` if a project is a set of the group with a catalogue, in which a name is not found.
     pub fn lacks_offer(&self, project: &Project, name: &str) -> bool {
-        let call = self.for_results();
-        let set = call.set_of_project(project).ok().flatten();
-        set.is_some_and(|set| {
-            set.catalogue().is_some() && matches!(call.offer(&set, name), Ok(None))
+        self.for_results().try_lacks_offer(project, name).unwrap_or_else(|error| {
+            debug!(package = name, %error, "cannot search the catalogue");
+            false
         })
+    }
+
+    fn try_lacks_offer(&self, project: &Project, name: &str) -> Result<bool> {
+        let Some(set) = self.set_of_project(project)? else { return Ok(false) };
+        Ok(set.catalogue().is_some() && self.offer(&set, name)?.is_none())
     }
 
     /// Gets the files of a set, which a user needs only for the steps of a package.
@@ -125,11 +136,12 @@ impl Call {
 
     /// Returns a version for display. A set whose catalogue is unavailable shows only its size.
     pub fn with_lists(&self, version: &Document) -> Document {
-        let sets = version
-            .terms()
-            .packages
-            .iter()
-            .map(|set| self.with_list(set).unwrap_or_else(|_| set.clone()));
+        let sets = version.terms().packages.iter().map(|set| {
+            self.with_list(set).unwrap_or_else(|error| {
+                debug!(%error, "cannot list the packages of a set");
+                set.clone()
+            })
+        });
         version.clone().with_lists(sets.collect())
     }
 }
@@ -148,9 +160,12 @@ impl Call {
     /// or if it is unavailable: the set itself can answer in each case.
     pub(crate) fn offer(&self, set: &PackageSet, name: &str) -> Result<Option<Offer>> {
         let Some(catalogue) = set.catalogue() else { return Ok(None) };
-        Ok(Shelf::new(self, &self.machine.store()?)
-            .offer(catalogue.page(), name)
-            .unwrap_or_default())
+        Ok(Shelf::new(self, &self.machine.store()?).offer(catalogue.page(), name).unwrap_or_else(
+            |page| {
+                debug!(?page, "a page of the catalogue is unavailable");
+                None
+            },
+        ))
     }
 
     /// Returns `false` if the members are known not to build an attribute of a set.
@@ -198,21 +213,20 @@ impl Call {
 
         for (name, offer) in signed {
             let declared = own.get(&name).cloned().unwrap_or_default();
-            if offer.same_as != declared.same_as
-                || !offer.access.iter().all(|permission| declared.access.contains(permission))
-            {
+            if !is_declared(&offer, &declared) {
                 return Err(ExtraError::FalseCatalogue(name).into());
             }
         }
         Ok(())
     }
 
+    fn list_attribute(&self, tree: &Tree, attribute: &str) -> Result<Evaluation> {
+        self.evaluate_request(&release::request(tree, attribute, Mode::List)?)
+    }
+
     fn evaluate_offers(&self, tree: &Tree, attributes: &[String]) -> Result<Offers> {
-        let list = |attribute: &str| {
-            self.evaluate_request(&release::request(tree, attribute, Mode::List)?)
-        };
         let mut offers = Offers::new();
-        add_listed(&mut offers, &list("")?);
+        add_listed(&mut offers, &self.list_attribute(tree, "")?);
 
         // Objects are listed level by level. One that fails has no packages for the catalogue, and the
         // members' builds report its error.
@@ -221,9 +235,13 @@ impl Call {
         );
         for _ in 0..NESTING_MAX {
             for attribute in std::mem::take(&mut open) {
-                let listed = match list(&attribute) {
+                let listed = match self.list_attribute(tree, &attribute) {
                     Err(Error::Interrupted) => return Err(Error::Interrupted),
-                    listed => listed.unwrap_or_default(),
+                    Err(error) => {
+                        debug!(attribute, %error, "cannot list an object for the catalogue");
+                        continue;
+                    }
+                    Ok(listed) => listed,
                 };
                 add_listed(&mut offers, &listed);
                 open.extend(
@@ -237,13 +255,15 @@ impl Call {
         }
 
         for (name, entry) in self.index(&Project::at(tree.path.join(PROJECT)))? {
-            let name =
-                if offers.contains_key(&format!("{name:?}")) { format!("{name:?}") } else { name };
+            // An attribute path quotes a name with special characters, but the index does not.
+            let quoted = format!("{name:?}");
+            let name = if offers.contains_key(&quoted) { quoted } else { name };
             for alias in entry.aliases {
                 offers
                     .entry(alias)
                     .or_insert(Offer { same_as: Some(name.clone()), ..Offer::default() });
             }
+
             let offer = offers.entry(name).or_default();
             offer.version = offer.version.take().or(entry.version);
             offer.description =
@@ -255,6 +275,12 @@ impl Call {
         }
         Ok(offers)
     }
+}
+
+/// Returns `true` if a signed entry names the same package as its set, and grants no more access.
+fn is_declared(signed: &Offer, declared: &Offer) -> bool {
+    signed.same_as == declared.same_as
+        && signed.access.iter().all(|permission| declared.access.contains(permission))
 }
 
 fn add_listed(offers: &mut Offers, listed: &Evaluation) {
@@ -277,4 +303,34 @@ pub(super) fn permissions(access: &access::Access) -> Vec<Value> {
 
 fn shorten(description: &str) -> String {
     description.chars().take(DESCRIPTION_CHARS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn package(access: &[&str]) -> Offer {
+        Offer {
+            access: access.iter().map(|permission| json!(permission)).collect(),
+            ..Offer::default()
+        }
+    }
+
+    fn alias(target: &str) -> Offer {
+        Offer { same_as: Some(target.into()), ..Offer::default() }
+    }
+
+    #[test]
+    fn added_access_or_other_target_is_undeclared() {
+        for (signed, declared, expected) in [
+            (package(&["read"]), package(&["read"]), true),
+            (package(&[]), package(&["read"]), true),
+            (package(&["read", "write"]), package(&["read"]), false),
+            (alias("lua"), alias("lua"), true),
+            (alias("lua"), alias("make"), false),
+            (alias("lua"), package(&[]), false),
+        ] {
+            assert_eq!(is_declared(&signed, &declared), expected, "{signed:?} for {declared:?}");
+        }
+    }
 }

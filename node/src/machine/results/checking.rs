@@ -18,6 +18,7 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 use store::{LookupError, Store};
+use tracing::debug;
 use trust::{
     group::{Document, PackageSet},
     ledger::Voters,
@@ -67,6 +68,7 @@ fn cache_key(store: &Store, key: &AttesterKey, set: &NarHash) -> String {
     format!("checked entries {:?} {key} {set}", store.home())
 }
 
+/// Reads the saved progress. After a cache miss or damage, the whole table is checked again.
 fn progress(call: &Call, store: &Store, key: &AttesterKey, set: &NarHash) -> Progress {
     let json = call.machine.cache().get(cache_key(store, key, set).as_bytes());
     json.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
@@ -95,6 +97,11 @@ pub fn known(call: &Call, store: &Arc<Store>) -> Result<Vec<FalseEntry>> {
     Ok(found)
 }
 
+fn is_retraction(item: &Evidence) -> bool {
+    let Evidence::Statement(signed) = item else { return false };
+    matches!(signed.statement().body, Body::Retract { .. })
+}
+
 struct Checker<'c> {
     call: &'c Call,
     reports: Reports,
@@ -106,14 +113,14 @@ impl Checker<'_> {
     /// Adds the entries that a table has got since `progress` was saved.
     fn catch_up(&self, mut progress: Progress, table: &SignedTable<'_>) -> Result<Progress> {
         let shelf = &self.reports.shelf;
-        let load = |pages: &[Output]| shelf.load(pages);
-        let is_retraction = |item: &&Evidence| matches!(item, Evidence::Statement(signed) if matches!(signed.statement().body, Body::Retract { .. }));
         let retractions =
-            shelf.store.key_evidence(&table.key)?.iter().filter(is_retraction).count();
+            shelf.store.key_evidence(&table.key)?.iter().filter(|item| is_retraction(item)).count();
 
+        // If a page is missing for the comparison, the whole table is read below.
         if progress.table.is_some()
             && progress.retractions == retractions
-            && let Ok([removed, added]) = table::compare(&load, progress.table, table.first)
+            && let Ok([removed, added]) =
+                table::compare(&|pages| shelf.load(pages), progress.table, table.first)
         {
             progress.unchecked.retain(|name, _| !removed.contains_key(name));
             progress.wrong.retain(|name| !removed.contains_key(name));
@@ -122,7 +129,7 @@ impl Checker<'_> {
         }
 
         // A signer must not get rid of an accusation by withholding a page from its accuser.
-        let contents = table::read(&load, table.first);
+        let contents = table::read(&|pages| shelf.load(pages), table.first);
         let is_whole = contents.gap.is_none();
         progress.wrong.retain(|name| !is_whole || contents.entries.contains_key(name));
         Ok(Progress {
@@ -142,10 +149,12 @@ impl Checker<'_> {
             if Instant::now() >= self.end {
                 break;
             }
-            match table
-                .support(value)
-                .map_or(Ok(Finding::False), |support| self.check(set, &name, &support))?
-            {
+
+            let finding = match table.support(value) {
+                Some(support) => self.check(set, &name, &support)?,
+                None => Finding::False,
+            };
+            match finding {
                 Finding::Unknown => continue,
                 Finding::True => _ = progress.wrong.remove(&name),
                 Finding::False => _ = progress.wrong.insert(name.clone()),
@@ -163,7 +172,7 @@ impl Checker<'_> {
     }
 
     fn check(&self, set: &PackageSet, name: &str, support: &Support) -> Result<Finding> {
-        let Reports { trust, shelf, .. } = &self.reports;
+        let trust = &self.reports.trust;
         // The signer's next report will take account of a retraction.
         if !support.stands(trust.key_statuses()) {
             return Ok(Finding::Unknown);
@@ -174,45 +183,63 @@ impl Checker<'_> {
             Err(_) => return Ok(Finding::False),
         };
 
-        let earlier_claims = |action: &ActionId| {
-            let is_earlier = |signed: &Signed| {
-                let claim = signed.statement();
-                support.keys.contains(&claim.attester)
-                    && (claim.attester != support.key || claim.seq < support.seq)
-            };
-            Ok::<_, LookupError>(
-                shelf.store.claims(action)?.into_iter().filter(is_earlier).collect::<Vec<_>>(),
-            )
-        };
         // This machine does not follow the keys that the admins have replaced.
         if support.claim(trust.voters()).is_none() {
             return Ok(Finding::True);
         }
-        let expected = Entry::from_votes(
-            support.entry.details,
-            &details.steps,
-            trust.key_statuses(),
-            earlier_claims,
-        )?;
-        let last_votes = details
-            .steps
-            .last()
-            .map(|last| earlier_claims(&last.action))
-            .transpose()?
-            .unwrap_or_default();
-        let is_voted = expected
-            .is_some_and(|expected| expected.has_proofs || !support.entry.has_proofs)
-            && support.entry.vote.verify().is_some_and(|vote| last_votes.contains(&vote));
-        if !is_voted {
+        if !self.is_backed_by_votes(support, &details)? {
             return Ok(Finding::False);
         }
 
-        let mut own = self.reports.supports(&set.nar, name).unwrap_or_default().into_iter();
-        if own.any(|own| self.own.contains(&own.key) && own.entry.details == support.entry.details)
-        {
+        // An entry that equals this member's own needs no evaluation.
+        if self.has_same_entry(set, name, support) {
             return Ok(Finding::True);
         }
         self.compare_with_set(set, name, &details)
+    }
+
+    /// Returns `true` if the signer has voted for every step, with execution proofs if it says so.
+    fn is_backed_by_votes(&self, support: &Support, details: &Details) -> Result<bool> {
+        let entry = &support.entry;
+        let statuses = self.reports.trust.key_statuses();
+        let expected = Entry::from_votes(entry.details, &details.steps, statuses, |action| {
+            self.earlier_claims(support, action)
+        })?;
+        let last_votes = match details.steps.last() {
+            Some(last) => self.earlier_claims(support, &last.action)?,
+            None => Vec::new(),
+        };
+
+        Ok(expected.is_some_and(|expected| expected.has_proofs || !entry.has_proofs)
+            && entry.vote.verify().is_some_and(|vote| last_votes.contains(&vote)))
+    }
+
+    /// Returns the claims about an action that a member has signed before its report.
+    fn earlier_claims(
+        &self,
+        support: &Support,
+        action: &ActionId,
+    ) -> Result<Vec<Signed>, LookupError> {
+        let mut claims = self.reports.shelf.store.claims(action)?;
+        claims.retain(|signed| {
+            let claim = signed.statement();
+            support.keys.contains(&claim.attester)
+                && (claim.attester != support.key || claim.seq < support.seq)
+        });
+        Ok(claims)
+    }
+
+    /// Returns `true` if this member has signed the same details as another one.
+    fn has_same_entry(&self, set: &PackageSet, name: &str, other: &Support) -> bool {
+        match self.reports.supports(&set.nar, name) {
+            Ok(supports) => supports.iter().any(|support| {
+                self.own.contains(&support.key) && support.entry.details == other.entry.details
+            }),
+            Err(doubt) => {
+                debug!(package = name, ?doubt, "cannot read the signed results");
+                false
+            }
+        }
     }
 
     /// Checks that the set leads from a name to the steps of an entry, given their outputs.
@@ -239,7 +266,10 @@ impl Checker<'_> {
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(error) if error.is_missing() => return Ok(Finding::False),
             // This member's own build of the package will supply what the evaluation reads.
-            Err(_) => return Ok(Finding::Unknown),
+            Err(error) => {
+                debug!(package = name, %error, "cannot check an entry yet");
+                return Ok(Finding::Unknown);
+            }
         };
 
         let outputs =
@@ -247,7 +277,7 @@ impl Checker<'_> {
         let expected = details::from_evaluation(&evaluation, |action, _| {
             Ok(outputs.get(&action.id()).copied().cloned())
         })?;
-        // The bill is left out, because another release may find further components.
+        // The bill is left out, because another version of Assize may find more components.
         let is_same = expected.is_some_and(|expected| {
             expected.package == claimed.package && expected.steps == claimed.steps
         });

@@ -21,10 +21,11 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use store::Store;
+use tracing::warn;
 use trust::results::{Details, Package, Step};
 
 use super::catalogues::permissions;
-use crate::machine::{Call, Error, Project, Result, project::evaluation::inputs_first};
+use crate::machine::{Call, Project, Result, project::evaluation::inputs_first};
 
 const FORMAT: Format = Format { name: "note", version: 1 };
 
@@ -43,16 +44,34 @@ fn directory(home: &Path) -> PathBuf {
 
 /// Returns the files of the notes that no report has yet.
 pub(crate) fn note_files(home: &Path) -> BTreeSet<PathBuf> {
-    let files =
-        fs::read_dir(directory(home)).into_iter().flatten().flatten().map(|file| file.path());
-    files.filter(|path| path.extension().is_some_and(|extension| extension == "json")).collect()
+    // A member must still report disputes and accusations if its notes are unreadable.
+    list_notes(home).unwrap_or_else(|error| {
+        warn!(%error, "cannot list the finished packages");
+        BTreeSet::new()
+    })
+}
+
+fn list_notes(home: &Path) -> io::Result<BTreeSet<PathBuf>> {
+    let entries = match fs::read_dir(directory(home)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeSet::new()),
+        entries => entries?,
+    };
+
+    let mut files = BTreeSet::new();
+    for entry in entries {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "json") {
+            files.insert(path);
+        }
+    }
+    Ok(files)
 }
 
 impl Note {
-    /// A damaged file counts as missing. The member's next round notes the package again.
-    pub(super) fn read(path: &Path) -> Option<Self> {
-        let note: Self = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
-        FORMAT.check(note.version).ok().map(|()| note)
+    pub(super) fn read(path: &Path) -> io::Result<Self> {
+        let note: Self = serde_json::from_slice(&fs::read(path)?)?;
+        FORMAT.check(note.version).map_err(io::Error::other)?;
+        Ok(note)
     }
 
     fn save(&self, home: &Path) -> io::Result<()> {
@@ -141,14 +160,16 @@ impl Call {
     ) -> Result<()> {
         let reader = self.without_builds();
         let trust = reader.judgement(store, None)?;
-        let evaluate = |attribute: &str| {
-            Ok::<_, Error>(reader.evaluate(&Project::at(root), Some(attribute), Mode::Build)?.1)
-        };
+        let project = Project::at(root);
 
-        let whole = evaluate(attribute)?;
+        let (_, whole) = reader.evaluate(&project, Some(attribute), Mode::Build)?;
         for name in whole.roots.iter().map(|root| &root.attribute) {
             // The steps of a package must not depend on the others that were evaluated with it.
-            let alone = if whole.roots.len() == 1 { &whole } else { &evaluate(name)? };
+            let alone = if whole.roots.len() == 1 {
+                &whole
+            } else {
+                &reader.evaluate(&project, Some(name), Mode::Build)?.1
+            };
             let details = from_evaluation(alone, |action, package| {
                 let (known, _) = trust.outputs(&action.id(), Some(action), package)?;
                 Ok(known.map(|(outputs, _)| outputs))

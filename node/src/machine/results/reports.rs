@@ -46,7 +46,7 @@ impl Accepted {
     }
 }
 
-/// The outer error is a failure of this machine.
+/// A package, or the reason why its entries do not suffice. The outer error is a local failure.
 pub(crate) type Judged = Result<Result<Accepted, Doubt>>;
 
 impl Reports {
@@ -62,14 +62,12 @@ impl Reports {
         for key in keys {
             let briefing = briefings.iter().find(|briefing| briefing.head().attester() == key);
             let len = briefing.map_or(store.head(&key)?.len(), |briefing| briefing.head().len());
-            let status = trust.key_statuses().get(&key);
-            let counts = |seq| status.is_none_or(|status| status.invalidation(seq).is_none());
 
             // The entries that this machine has not seen may have a later report.
             let proven = KeyProofs::from_iter(&store.key_evidence(&key)?)
                 .head
                 .map_or(0, |head| head.entries());
-            if proven > len && counts(len) {
+            if proven > len && entry_counts(&trust, &key, len) {
                 signatures.push(Signature { key, page: None, report: None });
             } else if let Some(briefing) = briefing {
                 signatures.push(Signature {
@@ -79,23 +77,16 @@ impl Reports {
                 });
             } else {
                 let last = Outline::read(store, call.machine.cache(), &key)?.last_report;
-                stored.extend(last.filter(|signed| counts(signed.statement().seq)));
+                stored.extend(
+                    last.filter(|signed| entry_counts(&trust, &key, signed.statement().seq)),
+                );
             }
         }
 
-        // A successor's report replaces that of its predecessor.
-        let has_signed = |key: AttesterKey| {
-            signatures.iter().any(|signature| signature.key == key)
-                || stored.iter().any(|signed| signed.statement().attester == key)
-        };
-        let successor = |key: &AttesterKey| trust.key_statuses().get(key)?.successor();
-        let replaced = Vec::from_iter(trust.voters().keys().map(|(key, _)| *key).filter(|key| {
-            std::iter::successors(successor(key), successor)
-                .take(trust::limits::SUCCESSIONS_MAX)
-                .any(has_signed)
-        }));
-        signatures.retain(|signature| !replaced.contains(&signature.key));
-        stored.retain(|signed| !replaced.contains(&signed.statement().attester));
+        let mut signers = Vec::from_iter(signatures.iter().map(|signature| signature.key));
+        signers.extend(stored.iter().map(|signed| signed.statement().attester));
+        signatures.retain(|signature| !is_replaced(&trust, signature.key, &signers));
+        stored.retain(|signed| !is_replaced(&trust, signed.statement().attester, &signers));
 
         let pages = Vec::from_iter(
             stored.iter().filter_map(|signed| results::signed_report(&signed.statement().body)),
@@ -116,9 +107,19 @@ impl Reports {
     /// Returns `true` if there are reports, and none of them knows of a dispute.
     pub(crate) fn are_calm(&self) -> bool {
         let mut reports = self.signatures.iter().flat_map(|signature| &signature.report);
-        !self.signatures.is_empty()
-            && reports.all(|report| report.disputed.iter().flatten().next().is_none())
-            && self.shelf.store.disputed_actions().is_ok_and(|actions| actions.is_empty())
+        let has_dispute = reports
+            .any(|report| report.disputed.as_ref().is_some_and(|actions| !actions.is_empty()));
+        if self.signatures.is_empty() || has_dispute {
+            return false;
+        }
+
+        match self.shelf.store.disputed_actions() {
+            Ok(actions) => actions.is_empty(),
+            Err(error) => {
+                debug!(%error, "cannot read the disputed actions");
+                false
+            }
+        }
     }
 
     pub(crate) fn tables(&self, set: &NarHash) -> impl Iterator<Item = SignedTable<'_>> {
@@ -173,6 +174,19 @@ impl Reports {
     }
 }
 
+/// Returns `false` if evidence against a key invalidates the entry `seq` of its feed.
+fn entry_counts(trust: &TrustState, key: &AttesterKey, seq: u64) -> bool {
+    trust.key_statuses().get(key).is_none_or(|status| status.invalidation(seq).is_none())
+}
+
+/// Returns `true` if a successor of `key` is among `signers`, so that its report applies instead.
+fn is_replaced(trust: &TrustState, key: AttesterKey, signers: &[AttesterKey]) -> bool {
+    std::iter::successors(Some(key), |key| trust.key_statuses().get(key)?.successor())
+        .skip(1)
+        .take(trust::limits::SUCCESSIONS_MAX)
+        .any(|successor| signers.contains(&successor))
+}
+
 impl Call {
     /// Returns a package of the group, if the members' entries accept it. Otherwise, the caller must
     /// evaluate the set, and resolve the whole graph.
@@ -193,23 +207,31 @@ impl Call {
 
         let store = self.machine.store()?;
         call.ask_mirrors(&store)?;
-        let reported = self.machine.group()?.map(|group| call.reported_sets(&group)).transpose()?;
-        if reported.iter().flatten().all(|reported| reported.nar != set.nar) {
+        // The mirrors may have supplied a newer version of the group, with other sets.
+        let Some(group) = self.machine.group()? else { return Ok(None) };
+        if call.reported_sets(&group)?.iter().all(|reported| reported.nar != set.nar) {
             return Ok(None);
         }
 
-        // The whole graph explains an invalid policy, a lapsed group, and a quorum with a proved cheat.
-        let Ok(reports) = call.check_quorum(&store).and_then(|()| Reports::new(&call, &store))
-        else {
-            return Ok(None);
+        // If the policy is invalid, the group has lapsed or a member has cheated, the caller
+        // resolves the whole graph, which gives the user a better explanation.
+        let reports = match call.check_quorum(&store).and_then(|()| Reports::new(&call, &store)) {
+            Ok(reports) => reports,
+            Err(error) => {
+                debug!(attribute, %error, "cannot use the members' reports");
+                return Ok(None);
+            }
         };
         if !reports.trust.cheats()?.is_empty() {
             return Ok(None);
         }
 
-        let judged = reports.judge(&set, attribute)?;
-        Ok(judged
-            .inspect_err(|doubt| debug!(attribute, ?doubt, "the members' entries do not suffice"))
-            .ok())
+        match reports.judge(&set, attribute)? {
+            Ok(accepted) => Ok(Some(accepted)),
+            Err(doubt) => {
+                debug!(attribute, ?doubt, "the members' entries do not suffice");
+                Ok(None)
+            }
+        }
     }
 }

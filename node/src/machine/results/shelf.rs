@@ -40,29 +40,39 @@ impl Shelf {
     /// Returns pages of tables and reports. The cache has a second copy of each, because the group could
     /// not even list its packages after all stores had lost one.
     pub(crate) fn load(&self, pages: &[Output]) -> Vec<Option<Vec<u8>>> {
-        let cache = self.call.machine.cache();
-        let cached = Vec::from_iter(pages.iter().map(|page| {
-            let archive = cache
-                .get(cache_key(&page.nar).as_bytes())
-                .filter(|archive| archive.len() as u64 == page.size)?;
-            if !self.store.contains(&page.nar)
-                && let Err(error) = self.add(&archive)
-            {
-                debug!(%error, "cannot restore a page");
-            }
-            Some(archive)
-        }));
+        let cached = Vec::from_iter(pages.iter().map(|page| self.restore_from_cache(page)));
 
         let uncached = pages.iter().zip(&cached).filter(|(_, cached)| cached.is_none());
         self.download(uncached.map(|(page, _)| *page));
 
-        let from_store = |page: &Output| {
-            let archive = self.stored(page)?;
-            cache.put(cache_key(&page.nar).as_bytes(), &archive);
-            self.mark(&page.nar);
-            Some(archive)
-        };
-        pages.iter().zip(cached).map(|(page, cached)| cached.or_else(|| from_store(page))).collect()
+        pages
+            .iter()
+            .zip(cached)
+            .map(|(page, cached)| cached.or_else(|| self.copy_to_cache(page)))
+            .collect()
+    }
+
+    /// Returns a cached page, and adds it to the store if the store has lost it.
+    fn restore_from_cache(&self, page: &Output) -> Option<Vec<u8>> {
+        let archive = self.call.machine.cache().get(cache_key(&page.nar).as_bytes())?;
+        if archive.len() as u64 != page.size {
+            return None;
+        }
+
+        if !self.store.contains(&page.nar)
+            && let Err(error) = self.add(&archive)
+        {
+            debug!(%error, "cannot restore a page");
+        }
+        Some(archive)
+    }
+
+    /// Returns a stored page, and puts a second copy into the cache.
+    fn copy_to_cache(&self, page: &Output) -> Option<Vec<u8>> {
+        let archive = self.stored(page)?;
+        self.call.machine.cache().put(cache_key(&page.nar).as_bytes(), &archive);
+        self.mark(&page.nar);
+        Some(archive)
     }
 
     /// Like [`Shelf::load`], for one page with a known type.
@@ -70,15 +80,21 @@ impl Shelf {
         page::read(&|pages| self.load(pages), page)
     }
 
-    /// Returns the page with the details of an entry. A member can make that again from its votes.
+    /// Returns the page with the details of an entry. Such a page is not cached, because a member
+    /// can make it again from its votes.
     pub(crate) fn load_details(&self, page: Output) -> Option<Vec<u8>> {
         self.download([page]);
-        self.stored(&page).inspect(|_| self.mark(&page.nar))
+        let archive = self.stored(&page)?;
+        self.mark(&page.nar);
+        Some(archive)
     }
 
     /// Stores and shares new pages.
     pub(crate) fn keep(&self, new: &NewPages) -> Result<()> {
-        new.0.values().try_for_each(|archive| self.add(archive))
+        for archive in new.0.values() {
+            self.add(archive)?;
+        }
+        Ok(())
     }
 
     fn add(&self, archive: &[u8]) -> Result<()> {
@@ -94,37 +110,44 @@ impl Shelf {
 
     /// Lets a node evict a page once no current report leads to it. Without a mark, it merely stays.
     fn mark(&self, nar: &NarHash) {
-        let _ = Stock::new(self.store.home()).add(Role::Step, [*nar]);
+        if let Err(error) = Stock::new(self.store.home()).add(Role::Step, [*nar]) {
+            debug!(%nar, %error, "cannot mark a page");
+        }
     }
 
+    /// Returns a page from the store, if it is shared, intact and of the stated size.
+    ///
     /// A lying member could name a private archive or a large one, or understate the size of a page.
     fn stored(&self, page: &Output) -> Option<Vec<u8>> {
         if !self.store.contains(&page.nar) || !self.store.is_shared_nar(&page.nar) {
             return None;
         }
 
-        let archive = self.store.open_nar(&page.nar).ok();
-        if archive
-            .as_ref()
-            .is_some_and(|archive| archive.size() > page::BYTES_MAX || archive.size() != page.size)
-        {
-            return None;
+        match self.store.open_nar(&page.nar) {
+            Ok(archive) => {
+                if archive.size() > page::BYTES_MAX || archive.size() != page.size {
+                    return None;
+                }
+                if NarHash::from_archive(archive.bytes()) == page.nar {
+                    return Some(archive.bytes().into());
+                }
+            }
+            Err(error) => debug!(nar = %page.nar, %error, "cannot open a page"),
         }
-        let intact = archive.filter(|archive| NarHash::from_archive(archive.bytes()) == page.nar);
-        if intact.is_none() {
-            let moved = self.store.quarantine_if_damaged(&page.nar);
-            debug!(nar = %page.nar, ?moved, "a page is damaged");
-        }
-        Some(intact?.bytes().into())
+
+        let moved = self.store.quarantine_if_damaged(&page.nar);
+        debug!(nar = %page.nar, ?moved, "a page is damaged");
+        None
     }
 
     /// A page that does not arrive counts as withheld, whatever the cause.
     fn download(&self, pages: impl IntoIterator<Item = Output>) {
-        let is_wanted =
-            |page: &Output| page.size <= page::BYTES_MAX && !self.store.contains(&page.nar);
-        let missing = BTreeMap::from_iter(
-            pages.into_iter().filter(is_wanted).map(|page| (page.nar, page.size)),
-        );
+        let mut missing = BTreeMap::new();
+        for page in pages {
+            if page.size <= page::BYTES_MAX && !self.store.contains(&page.nar) {
+                missing.insert(page.nar, page.size);
+            }
+        }
         if missing.is_empty() || self.call.is_offline() {
             return;
         }

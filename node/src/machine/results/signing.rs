@@ -1,12 +1,14 @@
 //! Signs a member's report whenever its results, its disputes or its accusations change (SPEC §26.3).
 
+mod due;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use attest::{briefing::GAP_MAX, key::KeyFile, outline::Outline};
+use attest::{key::KeyFile, outline::Outline};
 use mirror::{Destination, diskless, pages::PagePush, push};
 use protocol::{
     evidence::Evidence,
@@ -17,6 +19,7 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use store::{LookupError, Store};
+use tracing::warn;
 use trust::{
     group::Document,
     key_status::KeyStatuses,
@@ -28,6 +31,7 @@ use trust::{
     },
 };
 
+use self::due::Previous;
 use super::{
     checking,
     details::{self, Note},
@@ -38,9 +42,7 @@ use crate::machine::{Call, Reach, Result};
 /// The usual number of entries in one page of a table.
 const PAGE_ENTRIES: usize = 8;
 
-/// Number of entries after which a report is signed again, because users download all of them.
-const TAIL_ENTRIES_DUE: u64 = 128;
-
+/// The new entry for each name, or `None` to remove the name.
 type Changes = BTreeMap<String, Option<Value>>;
 
 /// A report that is ready to be signed as the next entry of its feed.
@@ -94,7 +96,11 @@ impl<'d> Drafter<'d> {
 
         let voters = Voters::new(group.members(), None, &statuses, attest::now());
         let keys = voters.name_of(&key).map(|member| voters.keys_of(member)).unwrap_or_default();
-        Ok((keys.last() == Some(&key)).then(|| Self {
+        if keys.last() != Some(&key) {
+            return Ok(None);
+        }
+
+        Ok(Some(Self {
             call,
             shelf: Shelf::new(call, store),
             group,
@@ -114,10 +120,11 @@ impl<'d> Drafter<'d> {
 
     fn outline(&self, key: &AttesterKey) -> Result<Outline> {
         let mut outline = Outline::read(&self.shelf.store, self.call.machine.cache(), key)?;
-        self.unstored
-            .iter()
-            .filter(|_| *key == self.key())
-            .for_each(|signed| outline.add(signed.clone()));
+        if *key == self.key() {
+            for signed in self.unstored {
+                outline.add(signed.clone());
+            }
+        }
         Ok(outline)
     }
 
@@ -132,7 +139,7 @@ impl<'d> Drafter<'d> {
             .and_then(|signed| self.shelf.read::<Report>(results::signed_report(&signed.body)?));
         self.has_lost_entries = signature.is_some() && last.is_none();
 
-        // A retraction or another list of keys can take the votes from under an entry.
+        // After a retraction or a change of keys, an entry may rely on votes that no longer count.
         let stands = signature.zip(last.as_ref()).is_some_and(|(signed, last)| {
             let status = self.statuses.get(&signed.attester);
             last.seq == signed.seq
@@ -156,16 +163,14 @@ impl<'d> Drafter<'d> {
                 .collect(),
         };
 
-        let is_due = if signature.is_none() {
-            // Users download a short feed anyway.
-            !report.tables.is_empty() || !report.accused.is_empty() || report.seq > GAP_MAX
+        let previous = if signature.is_none() {
+            Previous::Absent
+        } else if stands {
+            Previous::Valid(&last)
         } else {
-            let has_news = report.tables != last.tables
-                || report.disputed != last.disputed
-                || report.accused != last.accused;
-            !stands || has_news || report.seq > last.seq + TAIL_ENTRIES_DUE
+            Previous::Invalid
         };
-        if !is_due {
+        if !due::is_due(&report, previous) {
             return Ok(None);
         }
 
@@ -188,15 +193,23 @@ impl<'d> Drafter<'d> {
         let mut changes = BTreeMap::from_iter(sets.map(|set| (set.nar, Changes::new())));
 
         for (set, changes) in &mut changes {
-            if let Some(first) = old.get(set).filter(|_| !stand) {
+            if !stand && let Some(first) = old.get(set) {
                 *changes = self.entries_that_stand(*first)?;
             }
         }
+
         for file in details::note_files(self.shelf.store.home()) {
-            let note = Note::read(&file);
-            if let Some(note) = note
-                && let Some(changes) = changes.get_mut(&note.set)
-            {
+            let note = match Note::read(&file) {
+                Ok(note) => note,
+                // The member's next round notes the package again.
+                Err(error) => {
+                    warn!(%error, "cannot read the note of a finished package");
+                    self.used_notes.push(file);
+                    continue;
+                }
+            };
+
+            if let Some(changes) = changes.get_mut(&note.set) {
                 let page = self.pages.add(&note.details);
                 // The votes may be signed later, for example once the key is unlocked.
                 let Some(entry) = self.entry(page, &note.details)? else {
@@ -212,7 +225,7 @@ impl<'d> Drafter<'d> {
 
         let mut tables = BTreeMap::new();
         for (set, changes) in changes {
-            let old = old.get(&set).copied().filter(|_| stand);
+            let old = if stand { old.get(&set).copied() } else { None };
             let first = if changes.is_empty() { old } else { Some(self.update(old, changes)?) };
             tables.extend(first.map(|first| (set, first)));
         }
@@ -236,30 +249,44 @@ impl<'d> Drafter<'d> {
         let contents = table::read(&|pages| self.shelf.load(pages), first);
         let mut changes = Changes::new();
         for (name, value) in contents.entries {
-            let page = serde_json::from_value::<Entry>(value).ok().map(|entry| entry.details);
-            let details =
-                page.and_then(|page| page::parse::<Details>(&self.shelf.load_details(page)?));
-            let entry =
-                page.zip(details).map(|(page, details)| self.entry(page, &details)).transpose()?;
-            changes.insert(name, entry.flatten());
+            changes.insert(name, self.renewed_entry(value)?);
         }
 
         self.has_lost_entries |= contents.gap.is_some();
         Ok(changes)
     }
 
+    /// Makes an old entry again. Returns `None` if its details are lost or its votes do not count.
+    fn renewed_entry(&self, old: Value) -> Result<Option<Value>> {
+        let page = serde_json::from_value::<Entry>(old).map(|entry| entry.details);
+        if let Ok(page) = page
+            && let Some(archive) = self.shelf.load_details(page)
+            && let Some(details) = page::parse::<Details>(&archive)
+        {
+            return self.entry(page, &details);
+        }
+
+        warn!("cannot read an entry of the last report");
+        Ok(None)
+    }
+
+    /// Returns the entry for a package, or `None` unless the member has voted for every step.
     fn entry(&self, page: Output, details: &Details) -> Result<Option<Value>> {
-        let claims = |action: &ActionId| {
-            let mut claims = self.shelf.store.claims(action)?;
-            claims.extend(self.unstored_claims.get(action).into_iter().flatten().cloned());
-            claims.retain(|signed| self.keys.contains(&signed.statement().attester));
-            claims.sort_by_key(|signed| {
-                self.keys.iter().position(|key| *key == signed.statement().attester)
-            });
-            Ok::<_, LookupError>(claims)
-        };
-        Ok(Entry::from_votes(page, &details.steps, &self.statuses, claims)?
-            .map(|entry| json!(entry)))
+        let entry = Entry::from_votes(page, &details.steps, &self.statuses, |action| {
+            self.own_claims(action)
+        })?;
+        Ok(entry.map(|entry| json!(entry)))
+    }
+
+    /// Returns the member's claims about an action, in the order of its keys.
+    fn own_claims(&self, action: &ActionId) -> Result<Vec<Signed>, LookupError> {
+        let mut claims = self.shelf.store.claims(action)?;
+        claims.extend(self.unstored_claims.get(action).into_iter().flatten().cloned());
+        claims.retain(|signed| self.keys.contains(&signed.statement().attester));
+        claims.sort_by_key(|signed| {
+            self.keys.iter().position(|key| *key == signed.statement().attester)
+        });
+        Ok(claims)
     }
 
     /// Returns the actions for which the members have signed different outputs.
@@ -281,7 +308,10 @@ impl<'d> Drafter<'d> {
     }
 
     fn remove_used_notes(&self) -> Result<()> {
-        Ok(self.used_notes.iter().try_for_each(|file| local::cache::remove(file))?)
+        for file in &self.used_notes {
+            local::cache::remove(file)?;
+        }
+        Ok(())
     }
 }
 
@@ -298,6 +328,7 @@ impl Call {
         let Some((group, key)) = group.zip(self.machine.keys().attester()?) else { return Ok(()) };
         let local = self.unattended().within_store();
 
+        // Unlocking the key can fail, so a trial first shows whether a report is due at all.
         let Some(mut trial) = Drafter::new(&local, store, &group, key, &[])? else { return Ok(()) };
         if trial.draft()?.is_none() {
             return trial.remove_used_notes();
@@ -313,6 +344,7 @@ impl Call {
         };
         if let Some(draft) = drafter.draft()? {
             drafter.shelf.keep(&draft.pages)?;
+            // Loading the report puts its second copy into the cache.
             drafter.shelf.load(&[draft.report]);
             attester.append(store, draft.statement)?;
             if draft.has_lost_entries {
