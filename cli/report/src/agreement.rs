@@ -2,12 +2,9 @@
 
 use node::machine::Standing;
 use protocol::plain::escape_line;
-use trust::{
-    group::Document,
-    policy::{Policy, Rule},
-};
+use trust::{group::Document, policy::Rule};
 
-use crate::output::count;
+use crate::{group::compiled_policy, output::count};
 
 /// The way to agree to a change.
 pub const REVIEW: &str = "run `assize join` to review the change, and to agree to it";
@@ -38,7 +35,9 @@ pub fn warning(Standing { document, trust, .. }: &Standing) -> Option<String> {
             agreed.terms().number
         ));
     }
-    trust.own().and_then(|own| agreed.member(&[*own])).map(|_| request(document))
+
+    let is_agreed_member = trust.own().is_some_and(|own| agreed.member(&[*own]).is_some());
+    if is_agreed_member { Some(request(document)) } else { None }
 }
 
 /// Tells an admin what a change of the members or the policy needs.
@@ -46,6 +45,7 @@ pub(crate) fn notes(old: &Document, new: &Document) -> Vec<String> {
     if old.has_same_rule(new) {
         return Vec::new();
     }
+
     let approval = format!(
         "note: users also keep the rule of version {}, until enough of its members have run `assize join`",
         old.terms().number
@@ -54,22 +54,29 @@ pub(crate) fn notes(old: &Document, new: &Document) -> Vec<String> {
     lines.into_iter().flatten().map(|line| escape_line(&line)).collect()
 }
 
+/// Returns a warning if half of the members, or fewer, satisfy the policy's first rule.
 fn minority(version: &Document) -> Option<String> {
-    let policy = Policy::compile(&version.terms().policy, version.members(), 0).ok()?;
+    let policy = compiled_policy(version);
     let Rule::AtLeast(rule) = policy.package_policies().next()?.rule() else { return None };
     let (need, members) = (rule.need(), rule.elements().len());
-    (2 * need <= members).then(|| {
-        format!(
-            "warning: {need} of {members} members are no majority; to keep one as the group changes, add `--policy 'majority of everyone'`"
-        )
-    })
+    if 2 * need > members {
+        return None;
+    }
+
+    Some(format!(
+        "warning: {need} of {members} members are no majority; to keep one as the group changes, add `--policy 'majority of everyone'`"
+    ))
 }
 
+/// Returns a warning if a member is removed from a private group whose secret stays the same.
 fn remaining_secret(old: &Document, new: &Document) -> Option<String> {
     let is_removed = old.members().iter().any(|(_, member)| new.member(&[member.key]).is_none());
-    (is_removed && new.secret().is_some() && new.secret() == old.secret()).then(|| {
-        "warning: a removed member still has the link, and can read everything; add `--private` to void it".into()
-    })
+    let keeps_secret = new.secret().is_some() && new.secret() == old.secret();
+    if !is_removed || !keeps_secret {
+        return None;
+    }
+
+    Some("warning: a removed member still has the link, and can read everything; add `--private` to void it".into())
 }
 
 /// Says what the theft or the loss of a single key could do to a group.
@@ -77,6 +84,7 @@ pub fn single_keys(group: &Document) -> Vec<Weakness> {
     let terms = group.terms();
     let admins = count(terms.admins.len(), "admin");
     let share = "the admins should share the control among three keys, with `assize group draft --admin KEY KEY`";
+
     let mut found = Vec::new();
     if terms.threshold == 1 {
         let fact =
@@ -91,8 +99,8 @@ pub fn single_keys(group: &Document) -> Vec<Weakness> {
         found.push(Weakness { fact, remedy: share });
     }
 
-    let policy = Policy::compile(&terms.policy, group.members(), 0).ok();
-    let mut parts = policy.iter().flat_map(Policy::package_policies);
+    let policy = compiled_policy(group);
+    let mut parts = policy.package_policies();
     if parts.any(|part| trust::coalition::who_can_fool(&part, &[].into()).size() == Some(1)) {
         found.push(Weakness {
             fact: "one stolen member's key could get any bytes accepted".into(),

@@ -52,9 +52,12 @@ impl fmt::Display for Admins {
 /// Describes the policy of a document in words, with one line for each part.
 #[doc(hidden)]
 pub fn rules(document: &Document) -> Vec<String> {
-    let policy = Policy::compile(&document.terms().policy, document.members(), 0)
-        .expect("parsing a document checks this");
-    words::rules(&policy).iter().map(|rule| escape_line(rule)).collect()
+    words::rules(&compiled_policy(document)).iter().map(|rule| escape_line(rule)).collect()
+}
+
+pub(crate) fn compiled_policy(document: &Document) -> Policy {
+    Policy::compile(&document.terms().policy, document.members(), 0)
+        .expect("parsing a document checks this")
 }
 
 /// Returns one line for each fact in a document.
@@ -91,6 +94,7 @@ fn settings(document: &Document) -> Vec<String> {
         ),
         format!("changes   need {} of {}", terms.threshold, count(terms.admins.len(), "admin")),
     ];
+
     lines.extend(terms.admins.iter().map(|key| format!("admin     {key}")));
     lines.extend(
         document
@@ -100,20 +104,13 @@ fn settings(document: &Document) -> Vec<String> {
     );
     lines.extend(rules(document).iter().map(|rule| format!("policy    {rule}")));
     lines.extend(terms.mirrors.iter().map(|url| format!("mirror    {url}")));
-    lines.extend(terms.peers.iter().map(|text| {
-        let addresses = text
-            .parse()
-            .map(|ticket: protocol::ticket::Ticket| ticket.addresses)
-            .unwrap_or_default();
-        format!("peer      {text}  at {}", addresses.first().map_or("", String::as_str))
-    }));
+    lines.extend(terms.peers.iter().map(|ticket| peer_line(ticket)));
+
     // The fingerprint shows a change of the secret, and does not reveal it.
-    let fingerprint = |secret: Secret| Secret::derive(&secret.0).to_text();
-    let fingerprint = document.secret().map(fingerprint);
-    lines.extend(
-        fingerprint
-            .map(|text| format!("private   for the holders of the link; fingerprint {text:.8}")),
-    );
+    if let Some(secret) = document.secret() {
+        let fingerprint = Secret::derive(&secret.0).to_text();
+        lines.push(format!("private   for the holders of the link; fingerprint {fingerprint:.8}"));
+    }
     if document.has_results() {
         lines.push("format    3, in which the members sign their results".into());
     }
@@ -121,18 +118,17 @@ fn settings(document: &Document) -> Vec<String> {
     lines
 }
 
+fn peer_line(text: &str) -> String {
+    // A ticket that cannot be parsed is still in the document, so it is shown without an address.
+    let addresses =
+        text.parse().map(|ticket: protocol::ticket::Ticket| ticket.addresses).unwrap_or_default();
+    format!("peer      {text}  at {}", addresses.first().map_or("", String::as_str))
+}
+
 /// Returns the facts that only one version has, each with `-` or `+`.
 pub fn changes(old: &Document, new: &Document) -> Vec<String> {
-    let only_in = |sign: char, this: &Document, other: &Document| {
-        let [mut lines, known] = [this, other].map(settings);
-        // The order of a policy's parts decides which one applies.
-        let is_same_policy = rules(this) == rules(other);
-        lines.retain(|line| !known.contains(line) || !is_same_policy && line.starts_with("policy"));
-        let sets = this.terms().packages.iter().filter(|set| !other.terms().packages.contains(set));
-        lines.extend(sets.map(set_line));
-        Vec::from_iter(lines.iter().map(|line| format!("{sign} {line}")))
-    };
     let mut lines = [only_in('-', old, new), only_in('+', new, old)].concat();
+
     for set in &new.terms().packages {
         let before = old
             .terms()
@@ -149,10 +145,24 @@ pub fn changes(old: &Document, new: &Document) -> Vec<String> {
             let names = Vec::from_iter(
                 this.attributes.iter().filter(|attribute| !known.contains(attribute)),
             );
-            lines.extend((!names.is_empty()).then(|| format!("{sign} {}", builds_line(names))));
+            if !names.is_empty() {
+                lines.push(format!("{sign} {}", builds_line(names)));
+            }
         }
     }
     lines
+}
+
+/// Returns the facts of `this` version that the `other` one lacks, each after `sign`.
+fn only_in(sign: char, this: &Document, other: &Document) -> Vec<String> {
+    let [mut lines, known] = [this, other].map(settings);
+    // The order of a policy's parts decides which one applies, so a changed policy is shown whole.
+    let is_same_policy = rules(this) == rules(other);
+    lines.retain(|line| !known.contains(line) || !is_same_policy && line.starts_with("policy"));
+
+    let sets = this.terms().packages.iter().filter(|set| !other.terms().packages.contains(set));
+    lines.extend(sets.map(set_line));
+    Vec::from_iter(lines.iter().map(|line| format!("{sign} {line}")))
 }
 
 /// Lists the members and the parts of the policy that differ between two versions.
@@ -175,6 +185,7 @@ pub fn agreed_rule(agreed: &Document) -> Vec<String> {
 pub fn exposure(document: &Document, policy: &Policy) -> Vec<String> {
     let mut lines = vec!["These could deceive you:".into(), format!("  {}", Admins::new(document))];
     lines.push("  the makers of the prebuilt files in the set, such as compilers".into());
+
     let mut safe = Vec::new();
     for part in policy.package_policies() {
         let packages = policy::packages(&part);
@@ -230,6 +241,7 @@ struct Member<'s> {
 fn members(Standing { document, trust, .. }: &Standing) -> Vec<Member<'_>> {
     let voters = trust.voters();
     let stale = trust.policy().stale(voters);
+
     let mut members = Vec::new();
     for (name, _) in document.members().iter() {
         let state = if trust.roster().get(name).is_none() {
@@ -265,24 +277,8 @@ pub fn warnings(standing: &Standing) -> Vec<String> {
     if let Err(expired) = standing.document.check_expiry(now) {
         return vec![expired.to_string()];
     }
-    let mut lines = Vec::new();
-    let members = members(standing);
-    let names_in = |state: MemberState| {
-        members.iter().filter(move |member| member.state == state).map(|member| member.name)
-    };
-    let (unheard, stale): (Vec<_>, Vec<_>) = names_in(MemberState::Stale).partition(|name| {
-        standing.trust.voters().as_of(name).is_none() && obstacle(standing, name).is_none()
-    });
-    for (names, text) in [
-        (list(unheard), "members whose votes have not arrived yet"),
-        (list(stale), "stale members, whose votes do not count"),
-        (list(names_in(MemberState::Ineligible)), "members that can no longer vote"),
-    ] {
-        lines.extend((!names.is_empty()).then(|| format!("{text}: {names}")));
-    }
-    for name in names_in(MemberState::Stale) {
-        lines.extend(obstacle(standing, name).map(|obstacle| format!("{name} {obstacle}")));
-    }
+
+    let mut lines = member_warnings(standing);
     lines.extend(agreement::warning(standing));
     if now + EXPIRY_WARNING > terms.expires {
         lines.push(format!("the group's document expires on {}", Day::from_time(terms.expires)));
@@ -293,18 +289,59 @@ pub fn warnings(standing: &Standing) -> Vec<String> {
     lines
 }
 
-/// Returns `true` for this release and for earlier ones, whose sets keep giving the same bytes.
+/// Names the members whose votes do not count, with the reasons.
+fn member_warnings(standing: &Standing) -> Vec<String> {
+    let mut lines = Vec::new();
+    let members = members(standing);
+    let (unheard, stale): (Vec<_>, Vec<_>) =
+        names_in(&members, MemberState::Stale).partition(|name| {
+            standing.trust.voters().as_of(name).is_none() && obstacle(standing, name).is_none()
+        });
+
+    for (names, text) in [
+        (list(unheard), "members whose votes have not arrived yet"),
+        (list(stale), "stale members, whose votes do not count"),
+        (list(names_in(&members, MemberState::Ineligible)), "members that can no longer vote"),
+    ] {
+        if !names.is_empty() {
+            lines.push(format!("{text}: {names}"));
+        }
+    }
+
+    for name in names_in(&members, MemberState::Stale) {
+        lines.extend(obstacle(standing, name).map(|obstacle| format!("{name} {obstacle}")));
+    }
+    lines
+}
+
+fn names_in<'s>(members: &[Member<'s>], state: MemberState) -> impl Iterator<Item = &'s Name> {
+    members.iter().filter(move |member| member.state == state).map(|member| member.name)
+}
+
+/// Returns `true` for this version of Assize and for earlier ones, whose sets keep giving the same
+/// bytes. A version that cannot be parsed is unknown, and so is not supported.
 fn is_supported(version: &str) -> bool {
     let own = Version::parse(env!("CARGO_PKG_VERSION")).expect("Cargo has checked the version");
     Version::parse(version).is_ok_and(|version| version <= own)
 }
 
+struct MirrorState<'s> {
+    url: &'s str,
+    fault: Option<String>,
+}
+
 /// Returns each mirror with its fault, if the mirrors were asked.
-fn mirrors(Standing { document, faults, .. }: &Standing) -> Vec<(&String, Option<String>)> {
+fn mirrors(Standing { document, faults, .. }: &Standing) -> Vec<MirrorState<'_>> {
     let Some(faults) = faults else { return Vec::new() };
-    let find =
-        |url: &String| faults.iter().find(|fault| url.parse().ok().as_ref() == Some(&fault.mirror));
-    document.terms().mirrors.iter().map(|url| (url, find(url).map(|found| fault(found)))).collect()
+
+    let mut mirrors = Vec::new();
+    for url in &document.terms().mirrors {
+        // Faults are recorded by address, so a URL that cannot be parsed has none.
+        let address = url.parse().ok();
+        let found = faults.iter().find(|fault| address.as_ref() == Some(&fault.mirror));
+        mirrors.push(MirrorState { url, fault: found.map(|found| fault(found)) });
+    }
+    mirrors
 }
 
 /// Describes the document, and the state of each member and mirror. `policy` is the user's.
@@ -319,6 +356,7 @@ pub fn describe(standing: &Standing, policy: &Policy) -> Vec<Line> {
 
 /// Returns the link with the sources that a document lists.
 fn listed_link(document: &Document) -> Invitation {
+    // A ticket that cannot be parsed cannot be dialled either, so the link omits it.
     let nodes = document.terms().peers.iter().flat_map(|ticket| ticket.parse());
     Invitation::new(document, None, nodes.collect())
 }
@@ -341,9 +379,6 @@ pub fn describe_with(
     texts.extend(exposure(document, policy));
 
     let mut lines = Vec::from_iter(texts.into_iter().map(Line::new));
-    let mark = |is_good| {
-        if is_good { Line::styled(Style::Good, "✔ ") } else { Line::styled(Style::Error, "✘ ") }
-    };
     for Member { name, state, as_of } in members(standing) {
         let mut news =
             as_of.map(|time| format!(", as of {}", output::time(time))).unwrap_or_default();
@@ -357,7 +392,8 @@ pub fn describe_with(
             None => mark(counts).and(format!("{name}: {}{news}", state.name())),
         });
     }
-    for (url, fault) in mirrors(standing) {
+
+    for MirrorState { url, fault } in mirrors(standing) {
         lines.push(
             mark(fault.is_none()).and(fault.unwrap_or_else(|| format!("the mirror {url} answers"))),
         );
@@ -365,19 +401,25 @@ pub fn describe_with(
     lines
 }
 
+fn mark(is_good: bool) -> Line {
+    if is_good { Line::styled(Style::Good, "✔ ") } else { Line::styled(Style::Error, "✘ ") }
+}
+
 pub fn to_json(standing: &Standing) -> Value {
     let members = members(standing)
         .into_iter()
         .map(|Member { name, state, as_of }| json!({ "name": name, "state": state.name(), "asOf": as_of }));
-    let mirrors =
-        mirrors(standing).into_iter().map(|(url, fault)| json!({ "url": url, "fault": fault }));
+    let mirrors = mirrors(standing)
+        .into_iter()
+        .map(|MirrorState { url, fault }| json!({ "url": url, "fault": fault }));
+
     let mut terms = standing.document.terms().clone();
     // A catalogue that could not be read leaves the list empty.
-    terms
-        .packages
-        .iter_mut()
-        .filter(|set| set.catalogue().is_some())
-        .for_each(|set| set.attributes.clear());
+    for set in &mut terms.packages {
+        if set.catalogue().is_some() {
+            set.attributes.clear();
+        }
+    }
 
     json!({
         "id": standing.document.id(),

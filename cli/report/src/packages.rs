@@ -35,11 +35,14 @@ pub fn title(Label { package, version, step }: &Label) -> String {
 
 /// Joins the names of builders for a sentence: `alice, bob and this machine`.
 pub fn builders<'n>(names: impl IntoIterator<Item = &'n Name>) -> String {
-    let shown = |name: &'n Name| if name.as_str() == SELF { "this machine" } else { name.as_str() };
-    match Vec::from_iter(names.into_iter().map(shown)).as_slice() {
+    match Vec::from_iter(names.into_iter().map(builder_name)).as_slice() {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         single => single.concat(),
     }
+}
+
+fn builder_name(name: &Name) -> &str {
+    if name.as_str() == SELF { "this machine" } else { name.as_str() }
 }
 
 /// Gives the reason for the verdict on one step of a package, in one sentence.
@@ -51,29 +54,61 @@ pub fn reason(package: &JudgedPackage, step: &Step) -> String {
         [only] => format!("{} has built it", builders([only])),
         ref several => format!("{} got the same bytes", builders(several.iter().copied())),
     };
-    let dissenters = builders(step.dissenters());
-    let is_accepted = |step: &Step| step.verdict.accepted().is_some();
-    let is_last = package.last_step().is_some_and(|last| last.action == step.action);
-    let is_held = step.verdict.outcome == Outcome::Disputed
-        && step.verdict.reasoning.dissent == Dissent::Hold
-        && step.verdict.reasoning.rule.met
-        && !dissenters.is_empty();
-    let rest = match package.total {
-        _ if is_last && package.is_overruled() => {
+
+    format!("{subject}: {agreement}{}", StepFacts::new(package, step).conclusion())
+}
+
+/// The facts that decide how the reason for a verdict ends.
+#[derive(Debug, Default)]
+struct StepFacts {
+    /// `true` if the installed program differs from the accepted outputs of this step.
+    is_overruled: bool,
+    /// The builders who got other outputs, joined for a sentence.
+    dissenters: String,
+    /// `true` if the step has enough votes, but the policy lets a dissent stop it.
+    is_held: bool,
+    has_outputs: bool,
+    is_accepted: bool,
+    /// The number of the package's steps, if this is the last one and all are accepted.
+    accepted_steps: Option<usize>,
+}
+
+impl StepFacts {
+    fn new(package: &JudgedPackage, step: &Step) -> Self {
+        let is_last = package.last_step().is_some_and(|last| last.action == step.action);
+        let is_complete =
+            is_last && package.steps.iter().all(|step| step.verdict.accepted().is_some());
+        Self {
+            is_overruled: is_last && package.is_overruled(),
+            dissenters: builders(step.dissenters()),
+            is_held: step.verdict.outcome == Outcome::Disputed
+                && step.verdict.reasoning.dissent == Dissent::Hold
+                && step.verdict.reasoning.rule.met,
+            has_outputs: step.outputs.is_some(),
+            is_accepted: step.verdict.accepted().is_some(),
+            accepted_steps: if is_complete { Some(package.total) } else { None },
+        }
+    }
+
+    /// Returns the most serious fact, as the end of a sentence.
+    fn conclusion(&self) -> String {
+        let dissenters = &self.dissenters;
+        if self.is_overruled {
             ", but the installed program has other bytes".into()
-        }
-        _ if is_held => {
+        } else if !dissenters.is_empty() && self.is_held {
             format!(", but {dissenters} got other bytes, and under your policy a dissent stops it")
-        }
-        _ if !dissenters.is_empty() => format!(", but {dissenters} got other bytes"),
-        _ if step.outputs.is_none() => String::new(),
-        _ if !is_accepted(step) => ", which is not enough for your policy".into(),
-        total @ 2.. if is_last && package.steps.iter().all(is_accepted) => {
+        } else if !dissenters.is_empty() {
+            format!(", but {dissenters} got other bytes")
+        } else if !self.has_outputs {
+            String::new()
+        } else if !self.is_accepted {
+            ", which is not enough for your policy".into()
+        } else if let Some(total @ 2..) = self.accepted_steps {
             format!(", and all {total} steps from its sources are accepted")
+        } else {
+            String::new()
         }
-        _ => String::new(),
-    };
-    format!("{subject}: {agreement}{rest}")
+    }
 }
 
 /// Says what is wrong with an installed or pinned program.
@@ -139,5 +174,47 @@ pub fn ago(time: u64) -> String {
         minutes @ ..120 => format!("{} ago", output::count(minutes, "minute")),
         minutes @ ..2880 => format!("{} hours ago", minutes / 60),
         minutes => format!("{} days ago", minutes / 1440),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn most_serious_fact_ends_the_reason() {
+        for (facts, expected) in [
+            (StepFacts::default(), ""),
+            (
+                StepFacts { is_accepted: false, ..accepted() },
+                ", which is not enough for your policy",
+            ),
+            (StepFacts { accepted_steps: Some(1), ..accepted() }, ""),
+            (accepted(), ", and all 2 steps from its sources are accepted"),
+            (contested(), ", but bob got other bytes"),
+            (
+                StepFacts { is_held: true, ..contested() },
+                ", but bob got other bytes, and under your policy a dissent stops it",
+            ),
+            (
+                StepFacts { is_overruled: true, ..contested() },
+                ", but the installed program has other bytes",
+            ),
+        ] {
+            assert_eq!(facts.conclusion(), expected, "{facts:?}");
+        }
+    }
+
+    fn accepted() -> StepFacts {
+        StepFacts {
+            has_outputs: true,
+            is_accepted: true,
+            accepted_steps: Some(2),
+            ..StepFacts::default()
+        }
+    }
+
+    fn contested() -> StepFacts {
+        StepFacts { dissenters: "bob".into(), ..accepted() }
     }
 }

@@ -51,8 +51,11 @@ impl BuilderStanding {
 
     /// Returns the worst fact about the builder, unless there is none.
     pub fn doubt(&self) -> Option<Line> {
-        let stale = || Line::styled(Style::Busy, "! stale").and(": no recent signature");
-        self.fault().or_else(|| self.stale.then(stale))
+        let fault = self.fault();
+        if fault.is_none() && self.stale {
+            return Some(Line::styled(Style::Busy, "! stale").and(": no recent signature"));
+        }
+        fault
     }
 
     pub fn line(&self) -> Line {
@@ -79,21 +82,25 @@ pub fn all(trust: &TrustState, findings: &[Finding]) -> Standings {
             BuilderStanding { ineligible, stale: stale.contains(&name), ..Default::default() };
         standings.insert(name.clone(), standing);
     }
+
     for dispute in findings.iter().map(Finding::dispute) {
         let statuses = dispute.claim_statuses().map(|(name, _, status)| (name, status));
         let minority = minority(dispute);
         for (name, status) in BTreeSet::from_iter(statuses) {
             let Some(standing) = standings.get_mut(name) else { continue };
-            standing.wrong +=
-                usize::from(matches!(status, ClaimStatus::Refuted | ClaimStatus::Copied));
-            standing.outvoted +=
-                usize::from(status == ClaimStatus::Disputed && minority.contains(name));
+            if matches!(status, ClaimStatus::Refuted | ClaimStatus::Copied) {
+                standing.wrong += 1;
+            } else if status == ClaimStatus::Disputed && minority.contains(name) {
+                standing.outvoted += 1;
+            }
         }
     }
     standings
 }
 
 /// Returns the time of a builder's last signature, even if that signature no longer counts.
+///
+/// The time is only displayed, so a feed that cannot be read leaves it unknown.
 pub fn last_signature(trust: &TrustState, store: &store::Store, name: &Name) -> Option<u64> {
     let mut times = trust.voters().keys_of(name).into_iter().filter_map(|key| {
         let last = store.head(&key).ok()?.len().checked_sub(1)?;
@@ -109,13 +116,15 @@ pub fn read(call: &Call) -> Result<Standings, CliError> {
     Ok(all(&trust, &findings::all(&store, &trust)?))
 }
 
-/// Returns the builders whose result has fewer valid statements of builders than another one.
+/// Returns the builders who are outvoted, because more builders agree on another result.
 fn minority(dispute: &Dispute) -> BTreeSet<&Name> {
     let mut sides = BTreeMap::<&ActionResult, BTreeSet<&Name>>::new();
     for (claimant, result) in dispute.claimants() {
-        let voter = claimant.voter.as_ref().filter(|_| claimant.invalidated_by.is_none());
-        sides.entry(result).or_default().extend(voter);
+        if claimant.invalidated_by.is_none() {
+            sides.entry(result).or_default().extend(&claimant.voter);
+        }
     }
+
     let most = sides.values().map(BTreeSet::len).max().unwrap_or(0);
     sides.into_values().filter(|side| side.len() < most).flatten().collect()
 }
@@ -126,6 +135,7 @@ pub fn distrust(call: &Call, trust: &TrustState, builder: &Name) -> Result<Strin
     let Some(group) = group.filter(|group| group.members().get(builder).is_some()) else {
         return Ok(format!("to stop trusting {builder}, run `assize trust remove {builder}`"));
     };
+
     let own = call.machine.keys().attesters()?;
     let terms = group.terms();
     if terms.threshold == 1
@@ -136,6 +146,7 @@ pub fn distrust(call: &Call, trust: &TrustState, builder: &Name) -> Result<Strin
             "to remove {builder} from the group, run `assize group change --remove {builder}`"
         ));
     }
+
     let request = format!("ask the group's admins to replace {builder}");
     if !can_spare(trust, builder) {
         return Ok(request);

@@ -64,14 +64,17 @@ impl Install {
             .plan_install(&InstallRequest { attributes, file, root, name, program })
             .map_err(explain)?;
         let names: Vec<_> = plan.commands().map(|(name, _)| name.clone()).collect();
+
         let options = installing.approve(context, &plan)?;
         print_switch(context, &call.install(plan, &options)?)?;
+
         let profile = context.machine.profile()?;
         let mut further = profile.owners(node::profile::CURRENT)?;
         further.retain(|_, owner| names.contains(owner));
         if !further.is_empty() {
             context.tell(&format!("further commands: {}", report::output::list(further.keys())));
         }
+
         check_path(context, &profile.bin(), &names);
         Ok(ExitCode::SUCCESS)
     }
@@ -79,21 +82,27 @@ impl Install {
 
 /// Prints a hint if an installed command is not on the `PATH`, or is shadowed by another command.
 fn check_path(context: &Context, bin: &Path, names: &[Name]) {
-    let problem = names.iter().find_map(|name| match find_command(name.as_str()) {
-        Some(found)
-            if found.real().ok()
-                == bin.join(node::shell::executable_name(name.as_str())).real().ok() =>
-        {
-            None
-        }
-        Some(found) => Some(format!("your shell finds `{}` first", found.display())),
-        None => Some(format!("`{name}` is not on your PATH")),
-    });
-    if let Some(problem) = problem {
-        let shell = platform::shell::preferred();
-        let advice = path_advice(shell.as_ref(), bin, &std::env::home_dir().unwrap_or_default());
-        context.tell(&hint(&format!("{problem}; {advice}")));
+    let Some(problem) = names.iter().find_map(|name| path_problem(bin, name)) else { return };
+
+    // The advice is still useful to a user without a home directory.
+    let home = std::env::home_dir().unwrap_or_default();
+    let advice = path_advice(platform::shell::preferred().as_ref(), bin, &home);
+    context.tell(&hint(&format!("{problem}; {advice}")));
+}
+
+/// Returns the reason why typing `name` would not start the command in `bin`.
+fn path_problem(bin: &Path, name: &Name) -> Option<String> {
+    let Some(found) = find_command(name.as_str()) else {
+        return Some(format!("`{name}` is not on your PATH"));
+    };
+
+    // The `PATH` may lead to `bin` through a symlink. If only one path can be resolved, they
+    // are different files.
+    let installed = bin.join(node::shell::executable_name(name.as_str()));
+    if found.real().ok() == installed.real().ok() {
+        return None;
     }
+    Some(format!("your shell finds `{}` first", found.display()))
 }
 
 /// Replace installed programs with the current versions of their packages
@@ -119,6 +128,7 @@ impl Upgrade {
         let call = self.installing.building.for_programs(&context.call());
         let mut setbacks = Setbacks::Collected([].into());
         let plan = call.plan_partial_upgrade(&self.names, &mut setbacks)?;
+
         let options = self.installing.approve(context, &plan)?;
         print_switch(context, &call.install_partially(plan, &options, &mut setbacks)?)?;
         node::machine::group::updates::tell_waiting(&context.call())?;

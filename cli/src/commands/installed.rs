@@ -1,9 +1,10 @@
 //! `assize list`, `remove`, `rollback` and `generations`. These commands work without the store.
 
-use std::{collections::BTreeSet, process::ExitCode};
+use std::{collections::BTreeSet, fmt::Display, process::ExitCode};
 
 use node::{
     machine::votes::programs,
+    profile::Programs,
     tools::Tools,
     trails::{Fault, FaultKind},
 };
@@ -37,49 +38,18 @@ impl List {
         for (name, program) in &mut programs {
             program.access.extend(profile.allowed(name, program)?);
         }
+
         if context.json {
-            let mut data = json!(programs);
-            for fault in faults(context) {
-                if fault.pinned_attribute.is_none()
-                    && let Some(program) = data.get_mut(&fault.command)
-                {
-                    program["fault"] = json!(fault.kind);
-                    if fault.kind != FaultKind::Unaccepted {
-                        program["disputed"] = json!({ "dissenters": fault.dissenters });
-                    }
-                }
-            }
-            output::json("installed", &data)?;
+            output::json("installed", &to_json(context, &programs))?;
             return Ok(ExitCode::SUCCESS);
         }
+
         if programs.is_empty() {
             context.tell("no programs are installed; run `assize search` to see the packages");
         }
-        // A damaged group must not hide the programs.
-        let group = context.machine.group().ok().flatten();
-        let width = programs.keys().map(|name| name.as_str().len()).max().unwrap_or(0);
-        for (name, program) in &programs {
-            let mut columns = vec![format!("{:width$}", name.as_str()), short(program)];
-            columns.extend(program.description.as_deref().map(escape_line));
-            output::say(&format!(
-                "{}  ({})",
-                columns.join("  "),
-                origin(&program.from, group.as_ref())
-            ))?;
-            for permission in
-                program.access.iter().filter(|permission| !permission.is_current_directory())
-            {
-                output::say(&format!("  may {permission}"))?;
-            }
-        }
-        // A damaged file of a project must not hide the installed programs.
-        if let Ok(Some(pinned)) = Tools::find()
-            && !pinned.tools.is_empty()
-        {
-            let names = Vec::from_iter(pinned.tools.keys().map(String::as_str)).join(", ");
-            let note = format!("this project pins {names}; `assize use` shows their versions");
-            context.tell(&escape_line(&note));
-        }
+        print_programs(context, &programs)?;
+        tell_pinned_tools(context);
+
         for fault in faults(context) {
             let warning = format!(" {}", packages::warning(&fault));
             Line::styled(Style::Error, "✘").and(warning).print_data()?;
@@ -88,10 +58,69 @@ impl List {
     }
 }
 
-/// The list must also work when the store or the group does not.
+fn to_json(context: &Context, programs: &Programs) -> serde_json::Value {
+    let mut data = json!(programs);
+    for fault in faults(context) {
+        if fault.pinned_attribute.is_none()
+            && let Some(program) = data.get_mut(&fault.command)
+        {
+            program["fault"] = json!(fault.kind);
+            if fault.kind != FaultKind::Unaccepted {
+                program["disputed"] = json!({ "dissenters": fault.dissenters });
+            }
+        }
+    }
+    data
+}
+
+fn print_programs(context: &Context, programs: &Programs) -> Result<(), CliError> {
+    // A damaged group must not hide the programs.
+    let group = context.machine.group().unwrap_or_else(|error| {
+        warn(context, "cannot read the group", error);
+        None
+    });
+
+    let width = programs.keys().map(|name| name.as_str().len()).max().unwrap_or(0);
+    for (name, program) in programs {
+        let mut columns = vec![format!("{:width$}", name.as_str()), short(program)];
+        columns.extend(program.description.as_deref().map(escape_line));
+        output::say(&format!(
+            "{}  ({})",
+            columns.join("  "),
+            origin(&program.from, group.as_ref())
+        ))?;
+
+        for permission in
+            program.access.iter().filter(|permission| !permission.is_current_directory())
+        {
+            output::say(&format!("  may {permission}"))?;
+        }
+    }
+    Ok(())
+}
+
+fn tell_pinned_tools(context: &Context) {
+    match Tools::find() {
+        Ok(Some(pinned)) if !pinned.tools.is_empty() => {
+            let names = Vec::from_iter(pinned.tools.keys().map(String::as_str)).join(", ");
+            let note = format!("this project pins {names}; `assize use` shows their versions");
+            context.tell(&escape_line(&note));
+        }
+        Ok(_) => {}
+        // The installed programs do not depend on the project, so listing them still succeeds.
+        Err(error) => warn(context, "cannot read the project's pinned tools", error),
+    }
+}
+
+fn warn(context: &Context, failure: &str, error: impl Display) {
+    context.tell(&escape_line(&format!("warning: {failure}: {error}")));
+}
+
+/// Returns the faults of the programs. A failure is only a warning, because the list must also work
+/// with a damaged store or group.
 fn faults(context: &Context) -> Vec<Fault> {
     programs::all_faults(&context.call()).unwrap_or_else(|error| {
-        context.tell(&escape_line(&format!("warning: cannot look for dissent: {error}")));
+        warn(context, "cannot look for dissent", error);
         Vec::new()
     })
 }
@@ -123,19 +152,12 @@ impl Remove {
 
 /// Names the programs that take up space only because another generation has them.
 pub(super) fn tell_kept_programs(context: &Context) {
-    // A damaged profile is no reason for a removal or a collection to fail.
-    let Ok(profile) = context.machine.profile() else { return };
-    let Ok(installed) = profile.programs() else { return };
-    let numbers = profile.numbers().unwrap_or_default();
-    let generations = numbers.iter().flat_map(|number| profile.read(&number.to_string()));
-    let kept: BTreeSet<_> = generations
-        .flat_map(|generation| generation.programs)
-        .filter(|(_, old)| installed.values().all(|program| program.nar != old.nar))
-        .map(|(name, _)| match installed.contains_key(&name) {
-            true => format!("another build of {name}"),
-            false => name.to_string(),
-        })
-        .collect();
+    // The removal or the garbage collection has succeeded, so a damaged profile is only a warning.
+    let kept = match kept_programs(context) {
+        Ok(kept) => kept,
+        Err(error) => return warn(context, "cannot read the generations", error),
+    };
+
     if !kept.is_empty() && !context.json {
         context
             .tell(&format!("other generations keep {}, for `assize rollback`", output::list(kept)));
@@ -143,6 +165,34 @@ pub(super) fn tell_kept_programs(context: &Context) {
             "to free that space, run `assize generations --keep 1`, and then `assize store gc`",
         ));
     }
+}
+
+fn kept_programs(context: &Context) -> Result<BTreeSet<String>, CliError> {
+    let profile = context.machine.profile()?;
+    let installed = profile.programs()?;
+
+    let mut kept = BTreeSet::new();
+    for number in profile.numbers()? {
+        let generation = match profile.read(&number.to_string()) {
+            Ok(generation) => generation,
+            Err(error) => {
+                warn(context, &format!("cannot read generation {number}"), error);
+                continue;
+            }
+        };
+
+        for (name, old) in generation.programs {
+            if installed.values().any(|program| program.nar == old.nar) {
+                continue;
+            }
+            if installed.contains_key(&name) {
+                kept.insert(format!("another build of {name}"));
+            } else {
+                kept.insert(name.to_string());
+            }
+        }
+    }
+    Ok(kept)
 }
 
 /// Undo the last installation, upgrade or removal
@@ -182,8 +232,13 @@ impl Generations {
             context
                 .tell(&format!("deleted {deleted}; run `assize store gc` to free the disk space"));
         }
+
         // Even if the profile is damaged, list the generations that the user can roll back to.
-        let current = profile.current().unwrap_or_default();
+        let current = profile.current().unwrap_or_else(|error| {
+            warn(context, "cannot find the current generation", error);
+            None
+        });
+
         let mut all = Vec::new();
         for number in profile.numbers()? {
             let is_current = current == Some(number);
@@ -194,6 +249,7 @@ impl Generations {
                     continue;
                 }
             };
+
             let created = generation.created;
             let names: Vec<_> = generation.programs.keys().map(Name::as_str).collect();
             all.push(json!({ "number": number, "current": is_current, "created": created, "programs": names }));
@@ -203,6 +259,7 @@ impl Generations {
                 output::say(&format!("{mark} {number}  {}  {names}", Day::from_time(created)))?;
             }
         }
+
         if context.json {
             output::json("generations", &all)?;
         }

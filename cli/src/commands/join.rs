@@ -46,9 +46,10 @@ impl Join {
         };
 
         let terms = joined.terms();
-        match context.json {
-            true => print_json(context)?,
-            false => output::say(&format!("joined {}, version {}", terms.name, terms.number))?,
+        if context.json {
+            print_json(context)?;
+        } else {
+            output::say(&format!("joined {}, version {}", terms.name, terms.number))?;
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -56,27 +57,7 @@ impl Join {
 
 /// Joins the group of a link or a file. Returns its latest version.
 fn join(context: &Context, text: &str, yes: bool) -> Result<Document, CliError> {
-    let plan = if Address::is_meant(text) {
-        if text.contains("#key:") {
-            return Err(CliError::new(
-                Code::Usage,
-                "this link names a signed release, not a group",
-            )
-            .hint("pass it to `assize info` or `assize install`"));
-        }
-        plan_link(context, &text.parse()?)?
-    } else if text.starts_with("peer:") {
-        return Err(CliError::new(Code::Usage, "this is a ticket, or only a part of a link")
-            .hint("copy the whole link, which begins with `assize://`, or pass a ticket to `assize peer add`"));
-    } else if is_no_file(text.as_ref()) {
-        return Err(CliError::new(
-            Code::NotFound,
-            format!("`{text}` is no link, and no file with a group's document"),
-        )
-        .hint("ask a member for the link from `assize group show --link`"));
-    } else {
-        context.call().plan_join(read_document(text.as_ref())?, None)?
-    };
+    let plan = plan_argument(context, text)?;
 
     // Typing a link is consent, but a person should see it if the link changes who decides.
     if let Some(change) = context.machine.change_to(plan.chosen())?
@@ -85,20 +66,55 @@ fn join(context: &Context, text: &str, yes: bool) -> Result<Document, CliError> 
         review_change(context, &change, yes)?;
     }
 
-    let (old, new) = (context.machine.group()?, plan.document().clone());
+    let old = context.machine.group()?;
+    let new = plan.document().clone();
     apply(context, plan, yes)?;
-    old.iter().flat_map(|old| group::changes(old, &new)).for_each(|line| context.tell(&line));
+
+    if let Some(old) = &old {
+        for line in group::changes(old, &new) {
+            context.tell(&line);
+        }
+    }
     node::machine::group::updates::tell(&context.call(), old.as_ref(), &new)?;
     Ok(new)
 }
 
-fn is_no_file(path: &std::path::Path) -> bool {
-    !report::file::is_standard(path) && (path.is_dir() || !path.exists())
+/// Reads the group that a link or a file names. Explains the likely mistake for any other text.
+fn plan_argument(context: &Context, text: &str) -> Result<JoinPlan, CliError> {
+    if Address::is_meant(text) {
+        if text.contains("#key:") {
+            return Err(CliError::new(
+                Code::Usage,
+                "this link names a signed release, not a group",
+            )
+            .hint("pass it to `assize info` or `assize install`"));
+        }
+        return Ok(plan_link(context, &text.parse()?)?);
+    }
+
+    if text.starts_with("peer:") {
+        return Err(CliError::new(Code::Usage, "this is a ticket, or only a part of a link")
+            .hint("copy the whole link, which begins with `assize://`, or pass a ticket to `assize peer add`"));
+    }
+
+    if is_no_file(text.as_ref()) {
+        return Err(CliError::new(
+            Code::NotFound,
+            format!("`{text}` is no link, and no file with a group's document"),
+        )
+        .hint("ask a member for the link from `assize group show --link`"));
+    }
+
+    Ok(context.call().plan_join(read_document(text.as_ref())?, None)?)
+}
+
+fn is_no_file(path: &Path) -> bool {
+    !file::is_standard(path) && (path.is_dir() || !path.exists())
 }
 
 /// Agrees to the latest version of the store's group, and returns it.
 fn agree(context: &Context, yes: bool) -> Result<Document, CliError> {
-    // The warnings of this round would ask the user to run this very command.
+    // The call is unattended, because its warnings would tell the user to run `assize join`.
     let Some(latest) = context.call().unattended().for_results().latest_group()? else {
         return Err(CliError::new(Code::Usage, "this store has joined no group")
             .hint("ask a member for the link, and run `assize join LINK`"));
@@ -116,14 +132,15 @@ fn agree(context: &Context, yes: bool) -> Result<Document, CliError> {
     Ok(change.current)
 }
 
-/// Returns the step that brings this store's news to a group, unless the running node takes it.
+/// Returns the command that publishes this store's votes and versions to a group, or `None` if the
+/// running node publishes them.
 pub(super) fn publishing_step(context: &Context, group: &Document) -> Option<&'static str> {
-    match group.terms().mirrors.is_empty() {
-        true => {
-            NodeClient::connect(context.machine.home()).is_err().then_some("`assize node start`")
-        }
-        false => Some("`assize push DESTINATION`"),
+    if !group.terms().mirrors.is_empty() {
+        return Some("`assize push DESTINATION`");
     }
+
+    let is_node_running = NodeClient::connect(context.machine.home()).is_ok();
+    if is_node_running { None } else { Some("`assize node start`") }
 }
 
 pub(super) fn tell_how_to_publish(context: &Context, group: &Document) {
@@ -138,6 +155,7 @@ fn review_change(context: &Context, change: &OpenChange, yes: bool) -> Result<()
     if change.needs_own_approval {
         lines.push("You are a member, so your approval counts for all users.".into());
     }
+
     let number = change.current.terms().number;
     review(context, yes, &format!("version {number} of the group changes who decides"), &lines)
 }
@@ -166,13 +184,12 @@ pub(super) fn to_json(context: &Context) -> Result<serde_json::Value, CliError> 
 
 /// Prints the command with which others join a group.
 pub(super) fn print_link(context: &Context, group: &Document) -> Result<(), CliError> {
-    match context.json {
-        true => print_json(context),
-        false => Ok(output::say(&format!(
-            "assize join {}",
-            node::shell::quote(&link(context, group)?.to_string())
-        ))?),
+    if context.json {
+        return print_json(context);
     }
+
+    let link = link(context, group)?.to_string();
+    Ok(output::say(&format!("assize join {}", node::shell::quote(&link)))?)
 }
 
 /// Joins a group. Only a new group needs consent.
@@ -189,8 +206,11 @@ pub(super) fn consent(context: &Context, plan: &JoinPlan, yes: bool) -> Result<(
     if !plan.chosen().has_same_rule(plan.document()) {
         lines.extend(group::agreed_rule(plan.chosen()));
     }
-    lines.extend(plan.has_own_policy.then(|| "Your own policy replaces that of the group.".into()));
+    if plan.has_own_policy {
+        lines.push("Your own policy replaces that of the group.".into());
+    }
     lines.extend(group::exposure(plan.document(), &plan.policy));
+
     review(
         context,
         yes,
@@ -209,7 +229,10 @@ pub(super) fn review(
     if !yes {
         return confirm(context, request, lines);
     }
-    lines.iter().for_each(|line| context.tell(line));
+
+    for line in lines {
+        context.tell(line);
+    }
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use node::{
-    machine::{Error, group::updates, install::outdated_pins},
+    machine::{Call, Error, group::updates, install::outdated_pins},
     tools::Tools,
 };
 use protocol::{name::Name, plain::escape_line};
@@ -44,17 +44,26 @@ struct Row {
 impl Outdated {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = context.call();
-        // Each check reports a failure of this, if the check depends on the group.
+        // If the group cannot be updated, each check that depends on it reports the error below.
+        // Programs from other projects can still be checked.
         let _ = call.for_results().latest_group();
+
         let installed = context.machine.profile()?.programs()?;
-        let pins = self.selected_pins();
-        let is_pinned =
-            |name: &Name| pins.iter().flatten().any(|pins| pins.tools.contains_key(name.as_str()));
+        let pinned = self.selected_tools();
         let mut names = self.names.clone();
-        names.retain(|name| installed.contains_key(name) || !is_pinned(name));
-        let (programs, is_complete) = match names.is_empty() && !self.names.is_empty() {
-            true => (Vec::new(), true),
-            false => call.with_earlier_sets(true).outdated(&names)?,
+        // An error in the project's file is returned at the end, after the installed programs.
+        if let Ok(Some(pinned)) = &pinned {
+            names.retain(|name| {
+                installed.contains_key(name) || !pinned.tools.contains_key(name.as_str())
+            });
+        }
+
+        // An empty list would select all installed programs.
+        let names_only_pinned_tools = names.is_empty() && !self.names.is_empty();
+        let (programs, is_complete) = if names_only_pinned_tools {
+            (Vec::new(), true)
+        } else {
+            call.with_earlier_sets(true).outdated(&names)?
         };
         let mut rows = Vec::from_iter(programs.into_iter().map(|program| Row {
             name: program.name.to_string(),
@@ -62,16 +71,8 @@ impl Outdated {
             current: program.current,
             pinned: false,
         }));
-        let checked = pins.and_then(|pins| {
-            let found = pins.map(|pins| outdated_pins::find(&call, &pins)).transpose()?;
-            rows.extend(found.into_iter().flatten().map(|tool| Row {
-                name: tool.name,
-                installed: tool.before,
-                current: tool.after,
-                pinned: true,
-            }));
-            Ok(())
-        });
+        let checked = pinned.and_then(|pinned| add_pinned_rows(&call, pinned, &mut rows));
+
         print(context, &rows, is_complete && checked.is_ok())?;
         node::machine::votes::programs::warn_of_commands(&call, None);
         updates::tell_waiting(&call)?;
@@ -87,6 +88,7 @@ impl Outdated {
                 CliError::new(Code::Failed, "some programs could not be checked").hint(hint)
             );
         }
+
         checked.map(|()| ExitCode::SUCCESS).map_err(|error| match error {
             Error::Interrupted => error.into(),
             error => {
@@ -98,20 +100,34 @@ impl Outdated {
         })
     }
 
-    /// Returns the project's pins, or those of them that the user has named.
-    fn selected_pins(&self) -> Result<Option<Tools>, Error> {
-        let mut pins = Tools::find()?;
-        if let Some(pins) = pins.as_mut().filter(|_| !self.names.is_empty()) {
-            pins.tools.retain(|tool, _| self.names.iter().any(|name| name.as_str() == tool));
+    /// Returns the project's pinned tools. If the user has named some, returns only these tools.
+    fn selected_tools(&self) -> Result<Option<Tools>, Error> {
+        let Some(mut pinned) = Tools::find()? else { return Ok(None) };
+        if !self.names.is_empty() {
+            pinned.tools.retain(|tool, _| self.names.iter().any(|name| name.as_str() == tool));
         }
-        Ok(pins)
+        Ok(Some(pinned))
     }
+}
+
+fn add_pinned_rows(call: &Call, pinned: Option<Tools>, rows: &mut Vec<Row>) -> Result<(), Error> {
+    let Some(pinned) = pinned else { return Ok(()) };
+    for tool in outdated_pins::find(call, &pinned)? {
+        rows.push(Row {
+            name: tool.name,
+            installed: tool.before,
+            current: tool.after,
+            pinned: true,
+        });
+    }
+    Ok(())
 }
 
 fn print(context: &Context, rows: &[Row], is_complete: bool) -> Result<(), CliError> {
     if context.json {
         return Ok(output::json("outdated", &rows)?);
     }
+
     if rows.is_empty() && is_complete {
         context.tell("all programs are up to date");
     }
@@ -120,6 +136,7 @@ fn print(context: &Context, rows: &[Row], is_complete: bool) -> Result<(), CliEr
         let mark = if *pinned { "  (pinned)" } else { "" };
         output::say(&format!("{}  {change}{mark}", escape_line(name)))?;
     }
+
     if rows.iter().any(|row| row.pinned) {
         let advice = "run `assize use --update NAME` to move a pinned tool, or `assize use --update` to move all";
         context.tell(&output::hint(advice));

@@ -87,6 +87,13 @@ enum Sources {
     Public,
 }
 
+/// The outcome of writing a mirror.
+pub(super) struct Written {
+    pushed: Pushed,
+    /// The link to the store's group, if the store has joined one.
+    link: Option<Invitation>,
+}
+
 impl Push {
     pub(super) fn to(place: PathBuf) -> Self {
         Self {
@@ -114,16 +121,13 @@ impl Push {
     }
 
     pub(super) fn remember(place: &Path, context: &Context) -> Result<(), CliError> {
-        // A bucket is no path, and the node may run in another directory.
+        // The node may run in another directory, so a path is made absolute. A URL is kept.
         let is_bucket = Address::is_meant(&place.to_string_lossy());
         let place = if is_bucket { place.into() } else { std::path::absolute(place)? };
         Ok(Ties::change(context.machine.home(), |ties| ties.mirror = Some(place.clone()))?)
     }
 
-    pub(super) fn write(
-        &self,
-        context: &Context,
-    ) -> Result<(Pushed, Option<Invitation>), CliError> {
+    pub(super) fn write(&self, context: &Context) -> Result<Written, CliError> {
         let call = &context.call().with_whole_feeds();
         let mut options = pushing::PushOptions::default();
         options.archives = self.archives.map(|archives| match archives {
@@ -139,38 +143,57 @@ impl Push {
         options.splits = self.split;
 
         let pushed = pushing::push(call, &self.place, options)?;
-        let Some(group) = &pushed.group else { return Ok((pushed, None)) };
+        let Some(group) = &pushed.group else { return Ok(Written { pushed, link: None }) };
         let link = call.link(group, self.url.clone())?;
-        // A job must still commit its votes.
+
+        // The page is optional. Failing here would keep a CI job from committing its votes.
         if let Err(error) = write_page(call, &self.place, group, &link) {
             context
                 .tell(&output::plain(&format!("warning: cannot write the group's page: {error}")));
         }
-        Ok((pushed, Some(link)))
+        Ok(Written { pushed, link: Some(link) })
     }
 
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        if let Some(file) = self.key_file.as_ref().filter(|_| self.new) {
+        if self.new
+            && let Some(file) = &self.key_file
+        {
             let key = context.machine.create_builder(&self.place, file)?;
-            match context.json {
-                true => output::json("builder", &json!({ "key": key }))?,
-                false => output::say(&key.to_string())?,
+
+            if context.json {
+                output::json("builder", &json!({ "key": key }))?;
+            } else {
+                output::say(&key.to_string())?;
             }
             return Ok(ExitCode::SUCCESS);
         }
-        let (Pushed { archives, signed, releases, .. }, link) = self.write(context)?;
+
+        let written = self.write(context)?;
+        self.report(context, written)
+    }
+
+    /// Prints a summary of the push, and the commands for the mirror's users.
+    fn report(
+        self,
+        context: &Context,
+        Written { pushed, link }: Written,
+    ) -> Result<ExitCode, CliError> {
+        let Pushed { archives, signed, releases, .. } = pushed;
         let address = link.as_ref().and_then(|link| link.mirrors.first().cloned()).or(self.url);
-        let is_whole = context.json || self.prints_secret;
-        let link = link.map(|link| if is_whole { link } else { link.without_secret() }.to_string());
+        let shows_secret = context.json || self.prints_secret;
+        let link =
+            link.map(|link| if shows_secret { link } else { link.without_secret() }.to_string());
         let url = address.as_ref().map_or("URL/".into(), ToString::to_string);
         let releases =
             Vec::from_iter(releases.iter().map(|(key, name)| format!("{url}#{key}/{name}")));
         let bytes = archives.iter().sum();
+
         if context.json {
             let data = json!({ "archives": archives.len(), "bytes": bytes, "signed": signed, "link": link, "releases": releases });
             output::json("push", &data)?;
             return Ok(ExitCode::SUCCESS);
         }
+
         if self.key_file.is_some() {
             context.tell(&format!("signed {}", output::count(signed, "statement")));
         }
@@ -179,10 +202,13 @@ impl Push {
             output::count(archives.len(), "new archive"),
             output::bytes(bytes)
         ));
-        link.iter().try_for_each(|link| output::say(&format!("assize join {}", quote(link))))?;
-        releases
-            .iter()
-            .try_for_each(|release| output::say(&format!("assize install {}", quote(release))))?;
+
+        if let Some(link) = &link {
+            output::say(&format!("assize join {}", quote(link)))?;
+        }
+        for release in &releases {
+            output::say(&format!("assize install {}", quote(release)))?;
+        }
         if !releases.is_empty() && address.is_none() {
             context.tell("replace `URL` with the address of the mirror, or add `--url URL`");
         }

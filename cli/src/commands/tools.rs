@@ -63,26 +63,30 @@ impl Use {
         if self.forget
             && let projects @ [_, ..] = &pinning::nearest_projects()[..]
         {
-            projects.iter().try_for_each(|project| pinning::forget(&context.machine, project))?;
+            for project in projects {
+                pinning::forget(&context.machine, project)?;
+            }
             context.tell("the project's tools are no longer active");
             return Ok(ExitCode::SUCCESS);
         }
+
         let old = pinning::find(&changes)?;
-        match &old {
-            None if changes.add.is_empty() => {
-                tell_changes(context, None, &changes);
-                return Err(CliError::new(
-                    Code::NotFound,
-                    format!("there is no `{FILE}` in this directory or above it"),
-                )
-                .hint("name the tools to pin, as in `assize use jq`"));
-            }
-            // The news may have a dissent. Tools that were accepted do not depend on it.
-            _ => _ = context.call().for_results().latest_group(),
+        if old.is_none() && changes.add.is_empty() {
+            tell_changes(context, None, &changes);
+            return Err(CliError::new(
+                Code::NotFound,
+                format!("there is no `{FILE}` in this directory or above it"),
+            )
+            .hint("name the tools to pin, as in `assize use jq`"));
         }
-        let (Applied { tools, moved, written, .. }, bin) =
-            get(context, old, &changes, &self.installing)?;
-        tell_changes(context, Some(&tools), &changes);
+
+        // The group's latest votes may dispute a tool. Tools that are already accepted must keep
+        // working without the group, so a failed update does not stop the command.
+        let _ = context.call().for_results().latest_group();
+        let (applied, bin) = get(context, old, &changes, &self.installing)?;
+        let Applied { tools, moved, .. } = &applied;
+        tell_changes(context, Some(tools), &changes);
+
         if context.json {
             let file = tools.path();
             let data = json!({ "file": file.to_string_lossy(), "path": bin.to_string_lossy(), "tools": tools.tools, "moved": moved });
@@ -90,25 +94,38 @@ impl Use {
         } else if self.path {
             output::say(&bin.to_string_lossy())?;
         } else {
-            for (name, tool) in &tools.tools {
-                output::say(&format!("{}  {}", escape_line(name), tool.short()))?;
-            }
-            for tool in moved.iter().filter(|_| !changes.is_empty()) {
-                context.tell(&format!("changed {}", package(tool)));
-            }
-            if self.update && moved.is_empty() && changes.add.is_empty() {
-                let rest =
-                    if written.is_empty() { "" } else { "; only the set or the link is new" };
-                context.tell(&format!("no tool has a newer build{rest}"));
-            }
-            tell_written(context, &written);
-            hook::advice().iter().for_each(|advice| context.tell(&output::hint(advice)));
+            print_tools(context, &applied, &changes)?;
         }
+
         if self.update {
             updates::tell_waiting(&context.call())?;
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Lists the pinned tools, and tells the user what has changed and what to do next.
+fn print_tools(context: &Context, applied: &Applied, changes: &Changes) -> Result<(), CliError> {
+    let Applied { tools, moved, written, .. } = applied;
+    for (name, tool) in &tools.tools {
+        output::say(&format!("{}  {}", escape_line(name), tool.short()))?;
+    }
+
+    if !changes.is_empty() {
+        for tool in moved {
+            context.tell(&format!("changed {}", package(tool)));
+        }
+    }
+    if changes.update && moved.is_empty() && changes.add.is_empty() {
+        let rest = if written.is_empty() { "" } else { "; only the set or the link is new" };
+        context.tell(&format!("no tool has a newer build{rest}"));
+    }
+
+    tell_written(context, written);
+    if let Some(advice) = hook::advice() {
+        context.tell(&output::hint(&advice));
+    }
+    Ok(())
 }
 
 fn tell_written(context: &Context, written: &[PathBuf]) {
@@ -119,7 +136,8 @@ fn tell_written(context: &Context, written: &[PathBuf]) {
     }
 }
 
-/// Asks for what is new, and returns the tools with the directory of their commands.
+/// Gets the pinned tools, after asking for any consent that is missing. Returns the tools with the
+/// directory of their commands.
 pub(super) fn get(
     context: &Context,
     old: Option<Stored>,
@@ -127,15 +145,17 @@ pub(super) fn get(
     installing: &InstallArgs,
 ) -> Result<(Applied, PathBuf), CliError> {
     let machine = &context.machine;
-    let wanted = old.as_ref().filter(|old| pinning::active(machine, &old.tools).is_none());
-    if let Some(link) = wanted.and_then(Stored::link)
+    let inactive = old.as_ref().filter(|old| pinning::active(machine, &old.tools).is_none());
+    if let Some(link) = inactive.and_then(Stored::link)
         && machine.group()?.is_none()
     {
         join_group(context, &link.parse()?, installing.yes)?;
     }
+
     let call = context.call();
     let plan = pinning::plan(&call, old, changes)?;
     ask(context, installing, &plan.requests)?;
+
     let applied = pinning::apply(&call, plan, &installing.building.options())?;
     let bin = pinning::active(machine, &applied.tools)
         .ok_or_else(|| CliError::new(Code::Failed, "another command has removed the tools"))?;
@@ -151,19 +171,23 @@ pub(super) fn ask(
     if requests.is_empty() {
         return Ok(());
     }
+
     let lines = Vec::from_iter(requests.iter().map(|request| escape_line(request)));
-    join::review(context, installing.yes, "the project's tools need your consent", &lines)
-        .map_err(with_effect(context, "allow this whenever you are in the project"))
+    join::review(context, installing.yes, "the project's tools need your consent", &lines).map_err(
+        |error| with_yes_hint(error, context, "allow this whenever you are in the project"),
+    )
 }
 
 /// Names the commands that have gone or changed, except by `changes`.
 pub(super) fn tell_changes(context: &Context, tools: Option<&Tools>, changes: &Changes) {
-    // The next command that may print reports them.
+    // Each change is reported only once, so a quiet command leaves the changes for the next one.
     if context.quiet && changes.is_empty() {
         return;
     }
-    let is_requested = |attribute: &str, is_removed| changes.covers(attribute, is_removed);
-    for command in pin_changes::take(&context.machine, tools, is_requested) {
+
+    for command in pin_changes::take(&context.machine, tools, |attribute: &str, is_removed| {
+        changes.covers(attribute, is_removed)
+    }) {
         context.tell(&hook::describe(&command));
     }
 }
@@ -174,17 +198,17 @@ fn join_group(context: &Context, link: &Invitation, yes: bool) -> Result<(), Cli
         addresses
             .map(|address| escape_line(&format!("the group's document is read from {address}"))),
     );
+
     // Even the request needs consent, because the address may be in the user's own network.
     let request = "the project's tools come from a group that you have not joined";
-    join::review(context, yes, request, &lines).map_err(with_effect(
-        context,
-        "join that group, trust it with all your packages, and get the tools; at a terminal, you can review each step",
-    ))?;
+    let effect = "join that group, trust it with all your packages, and get the tools; at a terminal, you can review each step";
+    join::review(context, yes, request, &lines)
+        .map_err(|error| with_yes_hint(error, context, effect))?;
+
     join::apply(context, join::plan_link(context, link)?, yes)
 }
 
 /// Says what `--yes` would agree to, if the user could not be asked.
-fn with_effect(context: &Context, effect: &str) -> impl Fn(CliError) -> CliError {
-    let hint = (!can_ask(context.json)).then(|| format!("add `--yes` to {effect}"));
-    move |error| hint.iter().fold(error, CliError::hint)
+fn with_yes_hint(error: CliError, context: &Context, effect: &str) -> CliError {
+    if can_ask(context.json) { error } else { error.hint(format!("add `--yes` to {effect}")) }
 }

@@ -1,5 +1,6 @@
 //! `assize why`: finds the package or the action that the user means, and explains its verdict.
 
+mod layout;
 mod steps;
 mod verdicts;
 
@@ -79,13 +80,17 @@ impl Subject {
         let call = &context.call().with_policy(policy);
         let subject = subjects::find(call, store, &self.project.get(), &self.target)?;
         programs::warn_of_commands(call, Some(&self.target));
+
         let explainer = Explainer { context, call, store, all };
         let (id, output, package) = match subject {
             subjects::Subject::Package(package) => return explainer.package(&package),
             subjects::Subject::Action { id, output, package } => (id, output, package),
         };
+
         let code = explainer.action(id, package.as_ref(), output.is_some())?;
         let Some(origin) = output else { return Ok(code) };
+
+        // The action may be accepted with other outputs than the one that the user has named.
         context.tell(&format!("{} is an output of {id}", origin.nar));
         if origin.is_used || code != ExitCode::SUCCESS {
             return Ok(code);

@@ -37,6 +37,7 @@ impl Change {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let machine = &context.machine;
         machine.group()?.ok_or(MemberError::NoGroup)?;
+
         let mut document = self.draft.document(context)?;
         let call = context.call();
         let previous = call.predecessor(&document)?;
@@ -44,11 +45,13 @@ impl Change {
             return Err(CliError::new(Code::Failed, "further admins must sign this change")
                 .hint("pass the options to `assize group draft`, and let the admins run `assize group sign`"));
         }
+
         review_draft(context, previous.as_ref(), &document, self.yes)?;
         call.sign_group(&mut document)?;
         warn_of_exposed_admin(context, &document, self.push.is_some())?;
 
-        // The review has shown only this change. An earlier one may be a thief's.
+        // The admin has reviewed only this change. An earlier change that they have not agreed to
+        // may have been signed with a stolen key, so joining must not agree to it as a side effect.
         let split = rival_versions::find(machine)?;
         let plan = call.plan_join(document.clone(), None)?;
         let is_agreed_so_far = machine.open_change()?.is_none();

@@ -20,7 +20,8 @@ use crate::{
     context::Context,
 };
 
-const DELAY: Duration = Duration::from_hours(3 * 24);
+/// Default time until users take a changed set. The members build the set in the meantime.
+const DEFAULT_DELAY: Duration = Duration::from_hours(3 * 24);
 
 /// Print an unsigned document: the next version of your group, or a new group
 ///
@@ -40,7 +41,7 @@ pub(crate) struct Draft {
     pub(super) own_name: Option<Name>,
 
     /// Add members by key, by ticket, or from your roster
-    #[arg(long, value_name = "NAME[=KEY|TICKET]", num_args = 1.., value_parser = member)]
+    #[arg(long, value_name = "NAME[=KEY|TICKET]", num_args = 1.., value_parser = parse_member)]
     pub(super) member: Vec<Member>,
 
     /// Person or service that holds the keys of these members
@@ -57,7 +58,7 @@ pub(crate) struct Draft {
 
     /// Add nodes to which everyone connects: by their ticket, `self` for this machine's, or the URL at
     /// which one serves `--http`
-    #[arg(long, value_name = "TICKET|self|URL", num_args = 1.., value_parser = node)]
+    #[arg(long, value_name = "TICKET|self|URL", num_args = 1.., value_parser = parse_node)]
     pub(super) node: Vec<Node>,
 
     /// Let only the holders of the link read the group; in a private group, void the earlier links
@@ -105,7 +106,7 @@ pub(super) enum Node {
     Web(Address),
 }
 
-fn node(text: &str) -> Result<Node, String> {
+fn parse_node(text: &str) -> Result<Node, String> {
     if text == trust::roster::SELF {
         Ok(Node::Own)
     } else if Address::is_meant(text) {
@@ -132,6 +133,7 @@ impl Node {
             Self::Other(ticket) => ticket,
             Self::Web(_) => return Ok(None),
         };
+
         if !node::net::tickets::has_public_address(&ticket) {
             context.tell(
                 "note: the node has no public address, so the link may work only in its local network; \
@@ -142,12 +144,13 @@ impl Node {
     }
 }
 
-pub(super) fn member(text: &str) -> Result<Member, String> {
+pub(super) fn parse_member(text: &str) -> Result<Member, String> {
     let (name, key) =
         text.split_once('=').map_or((text, None), |(name, key)| (name, Some(key.trim())));
     Ok(Member {
         name: Name::new(name).map_err(|error| error.to_string())?,
         key: key.map(key_or_ticket).transpose()?,
+        // Only a ticket names a node. Any other text has been checked as a key above.
         node: key.and_then(|text| protocol::text::pasted(text).parse().ok()),
     })
 }
@@ -155,20 +158,26 @@ pub(super) fn member(text: &str) -> Result<Member, String> {
 /// Brings the new set of a draft to the other admins, who review it before they sign.
 fn publish_set(context: &Context) -> Result<(), CliError> {
     let Some(group) = context.machine.group()? else { return Ok(()) };
-    // The draft is valid even if this fails.
-    let pushed = pushing::remembered(&context.machine)?
-        .filter(|place| Push::to(place.clone()).write(context).is_ok());
-    match (pushed, super::join::publishing_step(context, &group)) {
-        (Some(place), _) => context.tell(&output::plain(&format!(
-            "pushed the new package set to `{}`, so that the other admins can review it",
-            place.display()
-        ))),
-        (None, Some(step)) => {
-            context.tell(&format!(
-                "run {step}, so that the other admins can review the new package set"
-            ));
+
+    if let Some(destination) = pushing::remembered(&context.machine)? {
+        match Push::to(destination.clone()).write(context) {
+            Ok(_) => {
+                context.tell(&output::plain(&format!(
+                    "pushed the new package set to `{}`, so that the other admins can review it",
+                    destination.display()
+                )));
+                return Ok(());
+            }
+            // The draft has been printed and is valid, so the command still succeeds.
+            Err(error) => context.tell(&output::plain(&format!(
+                "warning: cannot push the new package set: {error}"
+            ))),
         }
-        (None, None) => {}
+    }
+
+    if let Some(step) = super::join::publishing_step(context, &group) {
+        context
+            .tell(&format!("run {step}, so that the other admins can review the new package set"));
     }
     Ok(())
 }
@@ -177,6 +186,7 @@ impl Draft {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let document = self.document(context)?;
         output::raw(document.to_string().as_bytes())?;
+
         if context.machine.offer_drafted_set(&document)? {
             publish_set(context)?;
         }
@@ -186,9 +196,6 @@ impl Draft {
 
     pub(super) fn document(self, context: &Context) -> Result<Document, CliError> {
         let Self { name, own_name, operator, remove, only, delay, .. } = self;
-        let project = |path: PathBuf| {
-            if path.as_os_str() == "builtin" { Project::builtin() } else { Project::at(path) }
-        };
         let mut policy = self.policy.as_deref().map(read_policy).transpose()?;
         if let Some(fresh) = self.fresh
             && let Value::Object(fields) = policy.get_or_insert(json!({}))
@@ -197,6 +204,7 @@ impl Draft {
                 .entry("fresh")
                 .or_insert(output::count(fresh.as_secs().div_ceil(3600), "hour").into());
         }
+
         let changes = Changes {
             name,
             own_name,
@@ -204,13 +212,14 @@ impl Draft {
             remove,
             only,
             policy,
-            delay: delay.unwrap_or(DELAY),
+            delay: delay.unwrap_or(DEFAULT_DELAY),
             members: self.member,
             admins: self.admin,
             mirrors: self.mirror,
-            packages: self.packages.map(project),
+            packages: self.packages.map(set_project),
             allowed: self.ignored.allowed(false),
         };
+
         let served = self.node.iter().filter_map(Node::address).collect();
         let nodes = self.node.into_iter().filter_map(|node| node.into_ticket(context).transpose());
         let is_new = context.machine.group()?.is_none();
@@ -218,9 +227,24 @@ impl Draft {
             nodes: nodes.collect::<Result<_, _>>()?,
             is_secret_new: self.private,
             is_delay_new: delay.is_some(),
-            has_results: self.format.map(|format| format == 3).or(is_new.then_some(true)),
+            has_results: has_results(self.format, is_new),
             served,
         };
         Ok(context.call().draft(&changes, &additions)?)
+    }
+}
+
+/// Returns the project that `--packages` names.
+fn set_project(path: PathBuf) -> Project {
+    if path.as_os_str() == "builtin" { Project::builtin() } else { Project::at(path) }
+}
+
+/// Decides whether the members sign their results. `None` keeps the format of an existing group,
+/// whose users may have an older version of Assize.
+fn has_results(format: Option<u8>, is_new_group: bool) -> Option<bool> {
+    match format {
+        Some(format) => Some(format == 3),
+        None if is_new_group => Some(true),
+        None => None,
     }
 }

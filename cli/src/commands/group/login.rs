@@ -25,7 +25,7 @@ const INPUT_BYTES_MAX: usize = 4 * SECRET_BYTES_MAX;
 #[command(after_help = examples!("assize group login https://example.org/team/ --remove"))]
 pub(crate) struct Login {
     /// Address of the mirror, of a directory above several mirrors, or a link
-    // Clap would repeat an invalid value, which may have a password.
+    // This is parsed later, because clap would print an invalid value, with any password in it.
     #[arg(value_name = "URL")]
     address: String,
 
@@ -47,12 +47,15 @@ impl Login {
             warn_of_variable(context, &address);
             return Ok(());
         }
-        let secret = match io::stdin().is_terminal() {
-            true => platform::terminal::ask_secret("USER:PASSWORD, or a token: ", INPUT_BYTES_MAX)?,
-            false => file::read("-".as_ref(), INPUT_BYTES_MAX as u64)?,
+
+        let secret = if io::stdin().is_terminal() {
+            platform::terminal::ask_secret("USER:PASSWORD, or a token: ", INPUT_BYTES_MAX)?
+        } else {
+            file::read("-".as_ref(), INPUT_BYTES_MAX as u64)?
         };
         let secret = protocol::text::decode(&secret)
             .map_err(|_| CliError::new(Code::Usage, "the secret is not UTF-8"))?;
+
         logins::set(&context.machine, &address, Some(secret.trim()))?;
         context.tell(&format!("stored the login for {address}"));
         warn_of_variable(context, &address);

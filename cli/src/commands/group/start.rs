@@ -15,6 +15,7 @@ use report::{
     exit::{CliError, Code},
     output,
 };
+use trust::group::Document;
 
 use super::{
     draft::{self, Draft, Node},
@@ -28,7 +29,8 @@ use crate::{
     passphrase,
 };
 
-/// The time for which votes count without news. It outlasts a holiday.
+/// Default time for which votes count after a member's last signature. It is long enough for a
+/// member to switch off their machine during a holiday.
 const FRESH: Duration = Duration::from_hours(30 * 24);
 
 /// The name of the member that `--ci` adds.
@@ -75,49 +77,47 @@ impl Start {
             return Err(CliError::new(Code::Failed, format!("this store has already joined `{}`", group.terms().name))
                 .hint("run `assize group draft` to change that group, or use another store with `--home DIR`"));
         }
+
         let asks = !self.yes && confirm::can_ask(context.json);
         let place = self.complete(asks)?;
         if asks {
             create_admin_key(context)?;
         }
-        let job = self
-            .ci
-            .as_ref()
-            .map(|directory| installer(self.install.clone()).map(|install| (directory, install)))
-            .transpose()?;
+
+        let job = match &self.ci {
+            Some(directory) => Some(Job { directory, install: installer(self.install.clone())? }),
+            None => None,
+        };
         self.draft.fresh.get_or_insert(FRESH);
-        if let Some((directory, _)) = &job {
-            let key = machine.create_builder(directory, KEY_FILE.as_ref())?;
+        if let Some(job) = &job {
+            let key = machine.create_builder(job.directory, KEY_FILE.as_ref())?;
             self.draft.member.push(Member { name: job_name(), key: Some(key), node: None });
         }
-        // The mirrors and the other members have nothing yet, which is worth no warning.
+
+        // The mirrors and the other members cannot know the new group yet, so the remaining steps
+        // neither contact them nor warn about them.
         let quiet = crate::context::create(Some(machine.home().into()), context.json, true)?;
         let silent = context.with_call(quiet.call().offline());
-        // The signature stays in memory unless the user agrees.
-        let joined = self.draft.document(context).and_then(|mut document| {
-            context.call().sign_group(&mut document)?;
-            let plan = silent.call().plan_join(document, None)?;
-            join::consent(context, &plan, self.yes)?;
-            let document = plan.document().clone();
-            Ok(silent.call().join(plan).map(|()| document)?)
-        });
-        if joined.is_err() && job.is_some() {
-            let _ = fs::remove_file(KEY_FILE);
+        let joined = sign_and_join(context, &silent, self.draft, self.yes);
+        if joined.is_err()
+            && job.is_some()
+            && let Err(error) = fs::remove_file(KEY_FILE)
+        {
+            context.tell(&format!("warning: cannot remove the unused `{KEY_FILE}`: {error}"));
         }
         let document = joined?;
         warn_of_exposed_admin(context, &document, self.push.is_some())?;
-        if let Some((directory, install)) = job {
-            let workflows = directory.join(".github/workflows");
-            fs::create_dir_all(&workflows)?;
-            let text = Workflow::standalone(job_name(), install).text(&silent)?;
-            node::document::write_source(&workflows.join("builder.yml"), &text)?;
-            Push::to(directory.clone()).write(&silent)?;
+
+        if let Some(job) = job {
+            job.write_repository(&silent)?;
         }
+
         let Some(place) = place else {
             context.tell("Run `assize node start`. Users join with this link, and members then start their nodes:");
             return join::print_link(&silent, &document);
         };
-        // A job's repository is not this machine's mirror.
+
+        // A job's repository is not this machine's mirror, so only `--push` is remembered.
         let pushed = match self.push {
             Some(_) => Push::announce_and_remember(&place, &silent),
             None => Push::to(place.clone()).run(&silent).map(drop),
@@ -125,58 +125,25 @@ impl Start {
         pushed.map_err(|error| {
             error.detail("the group exists; run `assize push DESTINATION` to publish it")
         })?;
-        next_steps(&join::link(&silent, &document)?, &place, self.ci.as_deref())
-            .iter()
-            .for_each(|step| context.tell(step));
+
+        for step in next_steps(&join::link(&silent, &document)?, &place, self.ci.as_deref()) {
+            context.tell(&step);
+        }
         Ok(())
     }
 
     /// Asks for the missing options. Returns the destination, if this machine writes a mirror.
     fn complete(&mut self, asks: bool) -> Result<Option<PathBuf>, CliError> {
-        let draft = &mut self.draft;
-        if !draft.admin.is_empty() {
+        if !self.draft.admin.is_empty() {
             return Err(CliError::new(Code::Usage, "further admins would have to sign too")
                 .hint("add them afterwards, with `assize group draft --admin KEY`"));
         }
-        if asks && draft.name.is_none() {
-            draft.name = ask("Name of the group:", Name::from_str)?;
+
+        if asks {
+            self.ask_for_missing_options()?;
         }
-        if asks && draft.own_name.is_none() {
-            draft.own_name =
-                ask("Your name in it (empty if this machine does not build):", Name::from_str)?;
-        }
-        if asks && draft.member.is_empty() {
-            while let Some(member) = ask(
-                "Another member as NAME=KEY, with the key from their `assize key show` (empty to go on):",
-                draft::member,
-            )? {
-                draft.member.push(member);
-            }
-        }
-        if asks && draft.mirror.is_empty() {
-            while let Some(mirror) = ask(
-                "Web address of a member's mirror, yours first (empty to go on; nodes need none):",
-                str::parse,
-            )? {
-                draft.mirror.push(mirror);
-            }
-        }
-        if asks && self.push.is_none() && !draft.mirror.is_empty() {
-            self.push =
-                ask("Directory or s3://BUCKET/PREFIX that your mirror serves:", PathBuf::from_str)?;
-        }
-        if asks && draft.only.is_empty() && draft.packages.is_none() {
-            let names = ask(
-                "Packages to build, such as `jq xz` (empty for all, which takes hours):",
-                String::from_str,
-            )?;
-            draft.only = names
-                .iter()
-                .flat_map(|text| text.split([' ', ',']))
-                .filter(|name| !name.is_empty())
-                .map(Into::into)
-                .collect();
-        }
+
+        let draft = &mut self.draft;
         let place = self.push.clone().or(self.ci.clone());
         if draft.name.is_none() {
             return Err(CliError::new(Code::Usage, "the group needs a name")
@@ -196,6 +163,94 @@ impl Start {
         }
         Ok(place)
     }
+
+    fn ask_for_missing_options(&mut self) -> Result<(), CliError> {
+        let draft = &mut self.draft;
+        if draft.name.is_none() {
+            draft.name = ask("Name of the group:", Name::from_str)?;
+        }
+
+        if draft.own_name.is_none() {
+            draft.own_name =
+                ask("Your name in it (empty if this machine does not build):", Name::from_str)?;
+        }
+
+        if draft.member.is_empty() {
+            while let Some(member) = ask(
+                "Another member as NAME=KEY, with the key from their `assize key show` (empty to go on):",
+                draft::parse_member,
+            )? {
+                draft.member.push(member);
+            }
+        }
+
+        if draft.mirror.is_empty() {
+            while let Some(mirror) = ask(
+                "Web address of a member's mirror, yours first (empty to go on; nodes need none):",
+                str::parse,
+            )? {
+                draft.mirror.push(mirror);
+            }
+        }
+
+        if self.push.is_none() && !draft.mirror.is_empty() {
+            self.push =
+                ask("Directory or s3://BUCKET/PREFIX that your mirror serves:", PathBuf::from_str)?;
+        }
+
+        if draft.only.is_empty() && draft.packages.is_none() {
+            let names = ask(
+                "Packages to build, such as `jq xz` (empty for all, which takes hours):",
+                String::from_str,
+            )?;
+            draft.only = names
+                .iter()
+                .flat_map(|text| text.split([' ', ',']))
+                .filter(|name| !name.is_empty())
+                .map(Into::into)
+                .collect();
+        }
+        Ok(())
+    }
+}
+
+/// The job on GitHub that `--ci` adds as a member.
+struct Job<'j> {
+    directory: &'j Path,
+    /// The shell command that installs Assize.
+    install: String,
+}
+
+impl Job<'_> {
+    /// Writes the job's workflow and its first mirror.
+    fn write_repository(self, context: &Context) -> Result<(), CliError> {
+        let workflows = self.directory.join(".github/workflows");
+        fs::create_dir_all(&workflows)?;
+        let text = Workflow::standalone(job_name(), self.install).text(context)?;
+        node::document::write_source(&workflows.join("builder.yml"), &text)?;
+
+        Push::to(self.directory.into()).write(context)?;
+        Ok(())
+    }
+}
+
+/// Creates the group's first version and joins it. `silent` is an offline context without notices.
+fn sign_and_join(
+    context: &Context,
+    silent: &Context,
+    draft: Draft,
+    yes: bool,
+) -> Result<Document, CliError> {
+    // Signing before the question is safe, because the signature stays in memory unless the user
+    // agrees.
+    let mut document = draft.document(context)?;
+    context.call().sign_group(&mut document)?;
+    let plan = silent.call().plan_join(document, None)?;
+    join::consent(context, &plan, yes)?;
+
+    let document = plan.document().clone();
+    silent.call().join(plan)?;
+    Ok(document)
 }
 
 /// Gives the group an admin that a node cannot use, so that breaking into this machine is not enough.
@@ -239,9 +294,11 @@ fn ask<T, E: Display>(
 }
 
 fn next_steps(link: &Invitation, place: &Path, job: Option<&Path>) -> Vec<String> {
-    // cron starts in another directory.
+    // cron starts in another directory, so it needs an absolute path. A bucket does not exist as a
+    // path, and stays as it was typed.
     let place =
         &std::path::absolute(place).ok().filter(|path| path.exists()).unwrap_or(place.into());
+
     let mut lines = vec![
         "Users, and any other members, join with:".into(),
         format!("  assize join {}", quote(&link.to_string())),

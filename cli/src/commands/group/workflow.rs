@@ -77,29 +77,12 @@ impl Workflow {
     }
 
     pub(super) fn text(self, context: &Context) -> Result<String, CliError> {
-        let call = context.call();
-        let (link, member, condition) = match self.member {
-            Some(name) => {
-                let group = call.latest_group()?.ok_or(MemberError::NoGroup)?;
-                group.members().get(&name).ok_or_else(|| MemberError::Unknown {
-                    kind: "member",
-                    name: name.to_string(),
-                })?;
-                let address = context
-                    .machine
-                    .group_file()
-                    .read()?
-                    .and_then(|membership| membership.address?.parse().ok());
-                let link = call.link(&group, address)?;
-                (link.without_secret().to_string(), name.to_string(), "")
-            }
-            None => (
-                "${{ vars.ASSIZE_LINK }}".into(),
-                "${{ vars.ASSIZE_MEMBER }}".into(),
-                "\n    if: vars.ASSIZE_LINK != ''",
-            ),
+        let JobIdentity { link, member, condition } = match &self.member {
+            Some(name) => JobIdentity::for_member(context, name)?,
+            None => JobIdentity::from_variables(),
         };
-        let archives = self.archives.to_possible_value().unwrap_or_default();
+
+        let archives = self.archives.to_possible_value().expect("clap skips no variant");
         let sparse = if self.is_standalone { "\n          sparse-checkout: .github" } else { "" };
         let (template, install) = if self.commits.is_some() {
             (include_str!("commits.yml"), installer(self.install)?)
@@ -119,6 +102,41 @@ impl Workflow {
             ("@link@", &json!(link).to_string()),
         ];
         Ok(fill(template, &values))
+    }
+}
+
+/// The group and the member for which a job builds.
+struct JobIdentity {
+    link: String,
+    member: String,
+    /// The line of YAML that skips the job in a repository that is not set up. It may be empty.
+    condition: &'static str,
+}
+
+impl JobIdentity {
+    fn for_member(context: &Context, name: &Name) -> Result<Self, CliError> {
+        let call = context.call();
+        let group = call.latest_group()?.ok_or(MemberError::NoGroup)?;
+        if group.members().get(name).is_none() {
+            return Err(MemberError::Unknown { kind: "member", name: name.to_string() }.into());
+        }
+
+        // The address through which this store has joined is only a preference. If it is not a
+        // mirror's address, the link names the sources in the group's document.
+        let membership = context.machine.group_file().read()?;
+        let address = membership.and_then(|membership| membership.address?.parse().ok());
+
+        // The workflow is committed to a repository, so it must not contain the group's secret.
+        let link = call.link(&group, address)?.without_secret();
+        Ok(Self { link: link.to_string(), member: name.to_string(), condition: "" })
+    }
+
+    fn from_variables() -> Self {
+        Self {
+            link: "${{ vars.ASSIZE_LINK }}".into(),
+            member: "${{ vars.ASSIZE_MEMBER }}".into(),
+            condition: "\n    if: vars.ASSIZE_LINK != ''",
+        }
     }
 }
 

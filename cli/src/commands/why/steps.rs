@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, process::ExitCode};
 
 use node::substitute;
+use protocol::id::DerivationId;
 use report::{
     exit::CliError,
     output::{self, Style},
@@ -10,7 +11,7 @@ use report::{
 };
 use serde_json::json;
 use trust::{
-    resolve::{NodeState, OutputSource, Resolution},
+    resolve::{NodeState, OutputSource, Resolution, ResolvedNode},
     verdict::Verdict,
 };
 
@@ -18,6 +19,9 @@ use crate::context::Context;
 
 /// Maximum number of dependencies that are listed without `--all`.
 const LISTED_MAX: usize = 8;
+
+/// Maximum number of inputs that are named for a step that waits.
+const BLOCKERS_MAX: usize = 5;
 
 /// Prints the status of the derivations, and a summary of the remaining work. Without `all`, a
 /// long list is reduced to the roots and the first builds that can begin.
@@ -34,52 +38,38 @@ pub(super) fn print_all(
         }
         output::json("resolution", &data)?;
     }
+
     let remote =
         BTreeMap::from_iter(remote.iter().map(|result| (result.derivation, &result.executor)));
     let names: BTreeMap<_, _> =
-        resolution.nodes.iter().map(|node| (node.derivation, &node.name)).collect();
+        resolution.nodes.iter().map(|node| (node.derivation, node.name.as_str())).collect();
+
     let mut execute = 0;
     let mut code = ExitCode::SUCCESS;
     let is_whole = all || resolution.nodes.len() <= LISTED_MAX;
     let mut listed = 0;
     for node in &resolution.nodes {
-        let todo = if node.fetch { "fetch" } else { "build" };
-        let line = match &node.state {
-            NodeState::Accepted { by: OutputSource::Local, .. } => {
-                format!("{}  {}", Style::Good.paint("built here"), node.name)
+        let cluster = remote.get(&node.derivation);
+        if let NodeState::Execute { verdict, .. } = &node.state {
+            code = exit_code(&verdict.outcome);
+            if cluster.is_none() {
+                execute += 1;
             }
-            NodeState::Accepted { by: OutputSource::Quorum, verdict, .. } => {
-                format!("{}  {}: {}", Style::Good.paint("accepted"), node.name, voters(verdict))
+        }
+
+        let line = match cluster {
+            Some(url) => {
+                format!("{}  {}: {}", Style::Busy.paint("built"), node.name, by_cluster(url))
             }
-            NodeState::Execute { verdict, .. } => {
-                execute += usize::from(!remote.contains_key(&node.derivation));
-                code = exit_code(&verdict.outcome);
-                format!("{}  {}: {verdict}", Style::Busy.paint(&format!("to {todo}")), node.name)
-            }
-            NodeState::Blocked { on } => {
-                let on: Vec<_> = on
-                    .iter()
-                    .take(5)
-                    .filter_map(|id| names.get(id))
-                    .map(|name| name.as_str())
-                    .collect();
-                format!(
-                    "{}  {}: waits for {}",
-                    Style::Dim.paint("to build"),
-                    node.name,
-                    on.join(", ")
-                )
-            }
+            None => status_line(node, &names),
         };
-        let line = remote.get(&node.derivation).map_or(line, |url| {
-            format!("{}  {}: {}", Style::Busy.paint("built"), node.name, by_cluster(url))
-        });
         let is_next = matches!(node.state, NodeState::Execute { .. }) && listed < LISTED_MAX;
         if !context.json && (is_whole || node.root || is_next) {
             output::say(&line)?;
             listed += 1;
         }
     }
+
     let bytes = substitute::total(&resolution.download);
     context.tell(&format!(
         "{execute} to execute now; {} to download, {}",
@@ -93,6 +83,26 @@ pub(super) fn print_all(
     Ok(code)
 }
 
+fn status_line(node: &ResolvedNode, names: &BTreeMap<DerivationId, &str>) -> String {
+    let todo = if node.fetch { "fetch" } else { "build" };
+    match &node.state {
+        NodeState::Accepted { by: OutputSource::Local, .. } => {
+            format!("{}  {}", Style::Good.paint("built here"), node.name)
+        }
+        NodeState::Accepted { by: OutputSource::Quorum, verdict, .. } => {
+            format!("{}  {}: {}", Style::Good.paint("accepted"), node.name, voters(verdict))
+        }
+        NodeState::Execute { verdict, .. } => {
+            format!("{}  {}: {verdict}", Style::Busy.paint(&format!("to {todo}")), node.name)
+        }
+        NodeState::Blocked { on } => {
+            let on: Vec<_> =
+                on.iter().take(BLOCKERS_MAX).filter_map(|id| names.get(id)).copied().collect();
+            format!("{}  {}: waits for {}", Style::Dim.paint("to build"), node.name, on.join(", "))
+        }
+    }
+}
+
 pub(super) fn by_cluster(url: &str) -> String {
     output::plain(&format!("executed by your cluster {url}; not a vote"))
 }
@@ -101,8 +111,10 @@ pub(super) fn by_cluster(url: &str) -> String {
 fn voters(verdict: &Verdict) -> String {
     let votes = verdict.reasoning.sides.iter().take(1).flat_map(|side| &side.votes);
     let agreeing = output::list(votes.filter(|vote| vote.counts).map(|vote| &vote.voter));
-    match output::list(verdict.dissenters().map(|vote| &vote.voter)) {
-        nobody if nobody.is_empty() => agreeing,
-        dissenters => format!("{agreeing}; {dissenters} got different outputs"),
+    let dissenters = output::list(verdict.dissenters().map(|vote| &vote.voter));
+    if dissenters.is_empty() {
+        agreeing
+    } else {
+        format!("{agreeing}; {dissenters} got different outputs")
     }
 }

@@ -16,6 +16,7 @@ use node::{
         },
     },
     namesake::{Maker, Namesake},
+    provenance::JudgedProvenance,
 };
 use protocol::id::ActionId;
 use report::{
@@ -30,13 +31,18 @@ use serde_json::{Value, json};
 use store::Store;
 use trust::verdict::{Outcome, Verdict};
 
-use super::steps::{by_cluster, print_all};
+use super::{
+    layout::{self, Layout, Situation},
+    steps::{by_cluster, print_all},
+};
 use crate::context::Context;
 
 /// Maximum size of a source that is downloaded to explain a difference, in bytes.
 const DOWNLOAD_BYTES_MAX: u64 = 32 << 20;
 
 const AUDIT_HINT: &str = "run `assize audit reproduce` to find out who is right, and `assize audit diff` to see what differs";
+
+const OWN_BUILD_HINT: &str = "this machine has built it too; run `assize audit show` to see who is wrong, and `assize audit diff` to see what differs";
 
 pub(super) struct Explainer<'e> {
     pub(super) context: &'e Context,
@@ -52,28 +58,32 @@ impl Explainer<'_> {
         let Some(deciding) = package.deciding_step() else { return Ok(Code::Pending.into()) };
         let prebuilt = package.root().and_then(|root| root.about.prebuilt.as_ref());
         let prebuilt_files = prebuilt::find(&package.evaluation);
-        let has_inputs = |last: &&Step| {
-            package.steps.iter().all(|step| step.source.is_some() || step.action == last.action)
-        };
-        let last = package.last_step().filter(has_inputs);
+        let last = reachable_last_step(package);
         let namesake = self.namesake(package)?;
-        let lists_steps = all || last.is_none() && (context.json || !deciding.is_contested());
+        let layout = layout::decide(Situation {
+            all,
+            json: context.json,
+            reaches_last_step: last.is_some(),
+            is_contested: deciding.is_contested(),
+        });
+
         if !context.json {
-            let mut origins =
-                report::prebuilt::explained(&prebuilt_files).into_iter().map(Line::new);
+            let origins = report::prebuilt::explained(&prebuilt_files).into_iter().map(Line::new);
             // The list has one line for each step, so everything else goes to stderr then.
-            if lists_steps {
+            if layout == Layout::List {
                 let lines = self.opening(package, deciding)?.into_iter().chain(origins);
-                lines.for_each(|line| context.tell(&line.paint()));
+                for line in lines {
+                    context.tell(&line.paint());
+                }
             } else {
                 self.print_step(package, deciding)?;
-                origins.try_for_each(|line| line.print_data())?;
+                print_lines(origins)?;
             }
-            let lines = namesake.iter().flat_map(namesakes::brief);
-            lines.map(Line::new).try_for_each(|line| line.print_data())?;
+            print_lines(namesake.iter().flat_map(namesakes::brief).map(Line::new))?;
         }
-        let code = match last.filter(|_| !all) {
-            Some(last) => {
+
+        let code = match (layout, last) {
+            (Layout::OneStep, Some(last)) => {
                 let data = json!({
                     "action": last.action.to_string(),
                     "package": last.name,
@@ -87,8 +97,8 @@ impl Explainer<'_> {
                 self.print_json(&last.action, data)?;
                 exit_code(&last.verdict.outcome)
             }
-            None if !lists_steps => exit_code(&deciding.verdict.outcome),
-            None => {
+            (Layout::OneStep, None) => exit_code(&deciding.verdict.outcome),
+            (Layout::List, _) => {
                 let resolution =
                     call.machine.resolve(&call.judgement(store, None)?, &package.evaluation)?;
                 print_all(
@@ -99,7 +109,8 @@ impl Explainer<'_> {
                 )?
             }
         };
-        self.advise(package, deciding, namesake, lists_steps)?;
+
+        self.advise(package, deciding, namesake, layout)?;
         Ok(if package.status() == Status::Disputed { Code::Disputed.into() } else { code })
     }
 
@@ -109,13 +120,11 @@ impl Explainer<'_> {
         package: &JudgedPackage,
         deciding: &Step,
         namesake: Option<Namesake>,
-        lists_steps: bool,
+        layout: Layout,
     ) -> Result<(), CliError> {
         let Self { context, call, .. } = *self;
-        let lacks_votes =
-            matches!(package.status(), Status::Pending | Status::Untrusted | Status::BuiltHere)
-                && !needs_own_vote(&deciding.verdict);
-        if lacks_votes
+        if lacks_votes(package)
+            && !needs_own_vote(&deciding.verdict)
             && let Some(note) =
                 uncommitted(&call.uncommitted_inputs(&package.directory, &package.evaluation))
         {
@@ -126,21 +135,24 @@ impl Explainer<'_> {
             return Ok(());
         }
 
-        match namesake {
-            _ if context.json => {}
-            // The warning about the installed program has named the cure.
-            _ if package.is_overruled() => {}
-            _ if deciding.is_contested() && self.store.realisation(&deciding.action)?.is_some() => {
-                self.hint("this machine has built it too; run `assize audit show` to see who is wrong, and `assize audit diff` to see what differs")
-            }
-            _ if package.status().is_contested() => self.hint(AUDIT_HINT),
-            Some(found) if namesakes::is_long(&found) => {
-                self.hint("run `assize audit diff` to see all differences")
-            }
-            // Asking a builder for a vote is useless while the inputs differ.
-            Some(Namesake { maker: Maker::Builder { .. } | Maker::Group { .. }, .. }) => {}
-            _ if lists_steps => {}
-            _ => self.print_next_step(&deciding.action, &deciding.verdict)?,
+        // If the installed program is overruled, the warning about it has already said what to do.
+        if context.json || package.is_overruled() {
+            return Ok(());
+        }
+
+        // Asking a builder for a vote is useless if they build the package from other inputs.
+        let builders_have_other_inputs = matches!(
+            namesake,
+            Some(Namesake { maker: Maker::Builder { .. } | Maker::Group { .. }, .. })
+        );
+        if deciding.is_contested() && self.store.realisation(&deciding.action)?.is_some() {
+            self.hint(OWN_BUILD_HINT);
+        } else if package.status().is_contested() {
+            self.hint(AUDIT_HINT);
+        } else if namesake.as_ref().is_some_and(namesakes::is_long) {
+            self.hint("run `assize audit diff` to see all differences");
+        } else if !builders_have_other_inputs && layout == Layout::OneStep {
+            self.print_next_step(&deciding.action, &deciding.verdict)?;
         }
         Ok(())
     }
@@ -151,8 +163,7 @@ impl Explainer<'_> {
         let votes = explain_beside_own_build(&step.action, &step.name, &step.verdict, own.as_ref())
             .into_iter()
             .skip(1);
-        let mut lines = self.opening(package, step)?.into_iter().chain(votes);
-        Ok(lines.try_for_each(|line| line.print_data())?)
+        print_lines(self.opening(package, step)?.into_iter().chain(votes))
     }
 
     /// Returns the verdict on a step, its reason, and the faults of its builders.
@@ -163,11 +174,13 @@ impl Explainer<'_> {
             let (style, word) = packages::mark(Status::Disputed);
             first = Line::styled(style, word);
         }
+
         let name = Label::new(package, &step.action).package;
         let mut lines = vec![
             first.and(format!("  {name}  {}", step.action)),
             Line::new(packages::reason(package, step)),
         ];
+
         let trust = self.call.judgement(self.store, None)?;
         let standings = standings::all(&trust, &findings::all(self.store, &trust)?);
         for name in step.voters().chain(step.dissenters()) {
@@ -180,20 +193,19 @@ impl Explainer<'_> {
     /// Looks for a build of the same name that has the missing votes, or that was made here.
     fn namesake(&self, package: &JudgedPackage) -> Result<Option<Namesake>, CliError> {
         let Self { call, store, .. } = *self;
-        let status = package.status();
-        if !matches!(status, Status::Pending | Status::Untrusted | Status::BuiltHere) {
+        if !lacks_votes(package) {
             return Ok(None);
         }
-        let node = self.node().filter(|_| !call.is_offline());
+
+        let node = if call.is_offline() { None } else { self.node() };
         let trust = &call.judgement(store, None)?;
         let search =
             Search { call, store, trust, node: node.as_ref(), download_max: DOWNLOAD_BYTES_MAX };
-        Ok(match search.voted(package)? {
-            None if package.last_step().is_none_or(|last| last.outputs.is_none()) => {
-                search.earlier(package)?
-            }
-            found => found,
-        })
+        let voted = search.voted(package)?;
+        if voted.is_none() && package.last_step().is_none_or(|last| last.outputs.is_none()) {
+            return Ok(search.earlier(package)?);
+        }
+        Ok(voted)
     }
 
     /// Explains the verdict on an action, and on the actions that it was built from. `is_brief`
@@ -206,12 +218,15 @@ impl Explainer<'_> {
     ) -> Result<ExitCode, CliError> {
         let Self { context, call, store, all } = *self;
         let known = package.and_then(|package| Some((package, package.step_with_action(&root)?)));
-        let is_last =
-            |package: &&JudgedPackage| package.last_step().is_some_and(|last| last.action == root);
-        if let Some(package) = package.filter(is_last).filter(|_| is_brief && !all && !context.json)
+        if is_brief
+            && !all
+            && !context.json
+            && let Some(package) = package
+            && package.last_step().is_some_and(|last| last.action == root)
         {
             return self.package(package);
         }
+
         let (mut judged, name) = match known {
             Some((package, step)) => (package.provenance(step), step.name.clone()),
             None => {
@@ -225,6 +240,7 @@ impl Explainer<'_> {
         };
         let sources =
             list_sources(&call.judgement(store, None)?, std::mem::take(&mut judged.sources))?;
+
         let verdict = &judged.verdicts[&root];
         let open = judged.open_verdicts();
         let data = json!({
@@ -236,25 +252,20 @@ impl Explainer<'_> {
             "sources": sources,
         });
         self.print_json(&root, data)?;
+
         if !context.json {
             match known {
                 Some((package, step)) => self.print_step(package, step)?,
-                None => explain(&root, &name, verdict).iter().try_for_each(Line::print_data)?,
+                None => print_lines(explain(&root, &name, verdict))?,
             }
-            let is_shown =
-                |(id, _): &(&ActionId, &Verdict)| **id != root && (all || open.contains_key(*id));
-            for (id, verdict) in judged.verdicts.iter().filter(is_shown) {
-                let (style, sign, _) = mark(&verdict.outcome);
-                let step = package.and_then(|package| package.step_with_action(id));
-                let step = step.map(|step| format!("{} ", step.name)).unwrap_or_default();
-                output::say(&format!("{} {step}{id}: {verdict}", style.paint(sign)))?;
-            }
+            self.print_dependencies(root, &judged, package)?;
             let gaps = provenance::gaps(&judged);
-            gaps.iter()
-                .chain(&provenance::describe(&sources))
-                .try_for_each(|line| output::say(line))?;
+            for line in gaps.iter().chain(&provenance::describe(&sources)) {
+                output::say(line)?;
+            }
             self.print_next_step(&root, verdict)?;
         }
+
         Ok(match (&judged.outputs, &verdict.outcome) {
             // The action has enough votes, but its inputs do not.
             (None, Outcome::Accepted { .. }) => Code::Pending.into(),
@@ -262,6 +273,30 @@ impl Explainer<'_> {
         })
     }
 
+    /// Prints the verdicts that keep `root` from being accepted, or with `--all`, the verdict on
+    /// every action that it was built from.
+    fn print_dependencies(
+        &self,
+        root: ActionId,
+        judged: &JudgedProvenance,
+        package: Option<&JudgedPackage>,
+    ) -> Result<(), CliError> {
+        let open = judged.open_verdicts();
+        for (id, verdict) in &judged.verdicts {
+            let is_shown = *id != root && (self.all || open.contains_key(id));
+            if !is_shown {
+                continue;
+            }
+
+            let (style, sign, _) = mark(&verdict.outcome);
+            let step = package.and_then(|package| package.step_with_action(id));
+            let step = step.map(|step| format!("{} ", step.name)).unwrap_or_default();
+            output::say(&format!("{} {step}{id}: {verdict}", style.paint(sign)))?;
+        }
+        Ok(())
+    }
+
+    /// Connects to the running node. Most users run none, so a failure to connect is expected.
     fn node(&self) -> Option<NodeClient> {
         NodeClient::connect(self.store.home()).ok()
     }
@@ -271,6 +306,7 @@ impl Explainer<'_> {
         if !self.context.json {
             return Ok(());
         }
+
         if let Some(url) = self.call.executor_of(self.store, action)? {
             data["executor"] = url.into();
         }
@@ -285,6 +321,7 @@ impl Explainer<'_> {
         let Self { context, call, store, .. } = *self;
         let lacks_votes = matches!(verdict.outcome, Outcome::Pending | Outcome::Untrusted);
         let node = self.node();
+
         if let Some(url) = call.executor_of(store, action)? {
             output::say(&by_cluster(&url))?;
         } else if verdict.accepted().is_none() && ran_without_outputs(store, action)? {
@@ -296,9 +333,30 @@ impl Explainer<'_> {
                 "run `assize group show` to see when each member has last voted",
             ));
         } else if let Some(next) = next_step(verdict, node.is_some()) {
-            node.iter().try_for_each(|node| call.report_absent(node))?;
+            if let Some(node) = &node {
+                call.report_absent(node)?;
+            }
             self.hint(&next);
         }
         Ok(())
     }
+}
+
+/// Returns the last step of a package, if every other step is accepted or was built here.
+fn reachable_last_step(package: &JudgedPackage) -> Option<&Step> {
+    let last = package.last_step()?;
+    let has_inputs =
+        package.steps.iter().all(|step| step.source.is_some() || step.action == last.action);
+    if has_inputs { Some(last) } else { None }
+}
+
+fn lacks_votes(package: &JudgedPackage) -> bool {
+    matches!(package.status(), Status::Pending | Status::Untrusted | Status::BuiltHere)
+}
+
+fn print_lines(lines: impl IntoIterator<Item = Line>) -> Result<(), CliError> {
+    for line in lines {
+        line.print_data()?;
+    }
+    Ok(())
 }
