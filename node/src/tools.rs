@@ -4,6 +4,7 @@ pub mod declared;
 pub(crate) mod files;
 mod formats;
 mod merging;
+mod reading;
 pub(crate) mod worktrees;
 
 use std::{

@@ -2,9 +2,12 @@
 
 use node::machine::Standing;
 use protocol::plain::escape_line;
-use trust::{group::Document, policy::Rule};
+use trust::{
+    group::Document,
+    policy::{Policy, Rule},
+};
 
-use crate::{group::compiled_policy, output::count};
+use crate::output::count;
 
 /// The way to agree to a change.
 pub const REVIEW: &str = "run `assize join` to review the change, and to agree to it";
@@ -114,4 +117,9 @@ pub fn single_keys(group: &Document) -> Vec<Weakness> {
 pub struct Weakness {
     pub fact: String,
     pub remedy: &'static str,
+}
+
+pub(crate) fn compiled_policy(document: &Document) -> Policy {
+    Policy::compile(&document.terms().policy, document.members(), 0)
+        .expect("parsing a document checks this")
 }

@@ -16,6 +16,7 @@ use crate::{
     output::{self, Style},
 };
 
+pub(crate) use self::execution::in_plain_words;
 pub(crate) use self::group::remedy;
 pub use self::{
     execution::execution_error,

@@ -20,6 +20,7 @@ use trust::{
 
 use crate::{
     agreement,
+    agreement::compiled_policy,
     exit::{CliError, Code, remedy},
     output::{self, Line, Style, count, list},
     policy,
@@ -53,11 +54,6 @@ impl fmt::Display for Admins {
 #[doc(hidden)]
 pub fn rules(document: &Document) -> Vec<String> {
     words::rules(&compiled_policy(document)).iter().map(|rule| escape_line(rule)).collect()
-}
-
-pub(crate) fn compiled_policy(document: &Document) -> Policy {
-    Policy::compile(&document.terms().policy, document.members(), 0)
-        .expect("parsing a document checks this")
 }
 
 /// Returns one line for each fact in a document.

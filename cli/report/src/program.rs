@@ -22,8 +22,10 @@ pub fn exit_code(
     let error = match ended {
         Ok(code) => return Ok(ExitCode::from(code as u8)),
         Err(RunError::Trap { trap, backtrace }) => {
-            let error =
-                CliError::new(Code::Failed, in_plain_words(&format!("`{label}` trapped: {trap}")));
+            let error = CliError::new(
+                Code::Failed,
+                crate::exit::in_plain_words(&format!("`{label}` trapped: {trap}")),
+            );
             backtrace.iter().fold(error, |error, frame| error.detail(format!("at {frame}")))
         }
         Err(RunError::Abort(abort)) => CliError::new(Code::Failed, format!("`{label}` {abort}"))
@@ -45,12 +47,6 @@ pub fn exit_code(
     };
     error.report(json);
     Ok(ABORTED.into())
-}
-
-/// Replaces the engine's words for a trap. C's `abort` and Rust's panics end with the same one.
-pub(crate) fn in_plain_words(text: &str) -> String {
-    text.replace("trapped: wasm trap: wasm `unreachable` instruction executed", "aborted")
-        .replace("trapped: wasm trap: ", "trapped: ")
 }
 
 /// Returns `true` if a program exited with a non-zero code. Traps and closed pipes do not count.

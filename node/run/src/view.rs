@@ -67,9 +67,6 @@ const PUBLIC: [&str; 12] = [
     "/usr/share/zoneinfo",
 ];
 
-/// The same in `/proc`.
-const PUBLIC_ABOUT_MACHINE: [&str; 2] = ["/proc/cpuinfo", "/proc/version"];
-
 /// A database is corrupted by a program that sees it without the files that have these suffixes.
 const JOURNALS: [&str; 4] = ["-journal", "-shm", "-wal", ".wal"];
 
@@ -185,7 +182,7 @@ impl View {
         for (path, visited) in PUBLIC.iter().filter_map(|path| trace(path.as_ref())) {
             view.grant(&path, visited, false);
         }
-        view.about_machine.extend(PUBLIC_ABOUT_MACHINE.map(Into::into));
+        view.about_machine.extend(paths::MACHINE_DESCRIPTIONS.map(Into::into));
         view
     }
 

@@ -16,7 +16,7 @@ use protocol::{format::Format, name::Name};
 
 use super::{
     DIRECTORY,
-    files::{damaged, read_file},
+    reading::{damaged, read_file},
 };
 
 pub const FILE: &str = "access.txt";

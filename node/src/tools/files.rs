@@ -13,10 +13,8 @@ use super::{
     formats::{self, MARKER, Named, Top},
     merging::{self, Merged, Sides},
     nearest, newest_link,
+    reading::{damaged, read_file},
 };
-
-/// Maximum size of one file, in bytes.
-const FILE_BYTES_MAX: u64 = 256 << 10;
 
 /// Maximum size of all pinned tools in the directory, in bytes. The hook reads them at each prompt.
 const DIRECTORY_BYTES_MAX: usize = 1 << 20;
@@ -39,18 +37,6 @@ pub struct Stored {
     top: String,
     /// The files in the directory. `None` in format 1.
     files: Option<Texts>,
-}
-
-pub(super) fn damaged(path: &Path) -> impl Fn(io::Error) -> io::Error {
-    |cause| Fault::Damaged { path: path.into(), cause }.into()
-}
-
-pub(super) fn read_file(path: &Path) -> io::Result<Option<String>> {
-    // A checkout can have a symlink to a secret, or to a device that never answers.
-    if path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file()) {
-        return Err(damaged(path)(io::Error::other("it is not a regular file")));
-    }
-    document::read(path, FILE_BYTES_MAX).map_err(damaged(path))
 }
 
 /// Returns the pinned tools in a directory, without the files that editors and merge tools

@@ -30,6 +30,10 @@ pub const DESCRIPTORS: [&str; 2] = ["/dev/fd", "/proc/self/fd"];
 /// The directory that describes the calling process on Linux.
 pub const OWN_PROCESS: &str = "/proc/self";
 
+/// The files in which Linux describes the processors and the kernel.
+#[doc(hidden)]
+pub const MACHINE_DESCRIPTIONS: [&str; 2] = ["/proc/cpuinfo", "/proc/version"];
+
 /// The extensions that make a file executable, whatever its mode is.
 const EXECUTABLE: &[&str] = cfg_select! {
     windows => &[

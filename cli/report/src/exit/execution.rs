@@ -37,7 +37,7 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
     };
     let what = format!("cannot {verb} `{}`: {}", failed.name, failed.error);
     let mut error = CliError::new(code, what).caused_by(failed.error.source());
-    error.message = crate::program::in_plain_words(&error.message);
+    error.message = in_plain_words(&error.message);
     match &failed.error {
         RealiseError::Fetch(fetch) => {
             error.hint = fetch.hint();
@@ -84,6 +84,12 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
         _ => {}
     }
     error
+}
+
+/// Replaces the engine's words for a trap. C's `abort` and Rust's panics end with the same one.
+pub(crate) fn in_plain_words(text: &str) -> String {
+    text.replace("trapped: wasm trap: wasm `unreachable` instruction executed", "aborted")
+        .replace("trapped: wasm trap: ", "trapped: ")
 }
 
 /// Replaces the shell's report on the default command of a phase, which the user has never written.

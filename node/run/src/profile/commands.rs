@@ -197,7 +197,7 @@ impl Commands {
         }
         if let Some(notice) = self.withheld(view, &name, path) {
             // Other programs than make and the shell search by habit, which is worth no question.
-            if view.script.reports_lookups() && view.obtain_absence(&notice) {
+            if view.script.reports_lookups() && is_waived(view, &notice) {
                 return Some(Err(Errno::NOENT));
             }
             view.seek_command(notice);
@@ -214,7 +214,7 @@ impl Commands {
             let withheld =
                 self.withheld(view, &name, path).filter(|_| !path.starts_with(&self.profile.home));
             view.refuse_command(
-                withheld.filter(|notice| !view.obtain_absence(notice)).ok_or(Errno::NOENT)?,
+                withheld.filter(|notice| !is_waived(view, notice)).ok_or(Errno::NOENT)?,
             );
             return Err(Errno::ACCESS);
         }
@@ -370,4 +370,9 @@ fn compile<E>(compiling: impl Future<Output = std::result::Result<PathBuf, E>>) 
             }
         }
     })
+}
+
+/// Returns `true` if a notice is about a native command, and the user lets the run do without it.
+fn is_waived(view: &View, notice: &Notice) -> bool {
+    matches!(notice, Notice::Native(command) if view.obtain_absence(command))
 }

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, env, ffi::OsString, path::Path};
 use access::{Access, Permission};
 use platform::paths::to_program;
 
-use super::{Level, View, notices::Notice};
+use super::{Level, View};
 use crate::{script::Variables, unit::Fact};
 
 /// The user's side of a question.
@@ -115,9 +115,8 @@ impl View {
             && self.unit.answers.current().texts.contains(&passage_key(directory))
     }
 
-    /// Returns `true` if a notice is about a native command, and the user lets that count as absent.
-    pub(crate) fn obtain_absence(&self, notice: &Notice) -> bool {
-        let Notice::Native(command) = notice else { return false };
+    /// Returns `true` if the user lets a native command count as absent.
+    pub(crate) fn obtain_absence(&self, command: &str) -> bool {
         Permission::without(command).is_ok_and(|permission| self.obtain([permission].into()))
     }
 
