@@ -80,7 +80,7 @@ fn trapped_import_fails_only_when_called() {
     };
     project(&glue("_initialize"), "--trap host").ok(["run", "p"]);
     let output = project(&glue("run"), "--trap host").run(["run", "p"]);
-    assert!(output.code != 0 && output.err.contains("unreachable"), "{}", output.err);
+    assert!(output.code != 0 && output.err.contains("aborted"), "{}", output.err);
 }
 
 /// Function bodies with legacy exception instructions, and the digits that V8 prints for them.

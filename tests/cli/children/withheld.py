@@ -58,7 +58,8 @@ class Withheld(Installed):
         self.shell("touch ../keep.mk kept")
         for start, command in [("", "[ -f ../keep.mk ] ||"), ("-include ../keep.mk", ""),
                                ("", "for a in ../*; do :; done;"), ("A := $(wildcard ../keep.mk)", ""),
-                               ("", "[ -f /etc/passwd ] ||"), ("", "[ -d /usr/include ] ||"), ("", "ls ../keep.mk 2>&- ||"),
+                               ("", "[ -f /etc/passwd ] ||"), ("", "[ -d /usr/include ] ||"),
+                               ("", "ls ../keep.mk 2>&- ||"),
                                ("A := $(shell find ../keep.mk)", ""), ("A := $(wildcard /usr/lib/*)", "")]:
             self.makefile(f"{start}\nall:\n\t@{command} rm kept")
             self.assertIn("has no access", self.shell("make", 74).stderr)

@@ -129,7 +129,7 @@ fn command_of_another_tool_gets_a_suggestion() {
         ("gc", "`assize store gc`"),
         ("cleanup", "`assize store gc`"),
         ("exec", "`assize shell -- COMMAND`"),
-        ("develop", "`assize shell`"),
+        ("develop", "`assize build --shell`"),
         ("login", "`assize group login`"),
         ("instal", "'install'"),
     ] {
