@@ -3,7 +3,7 @@
 
 usage: races.py [NAME...]
 
-A name selects the races that begin with it. The `assize` of `cli/dist/make` must be on the PATH. The programs
+A name selects the races that begin with it. The `assize` to measure must be on the PATH. The programs
 are built in the stores of the tests, and their twins are installed as for tests/packages/twins.
 A ratio is the median for pairs of runs, in CPU time.
 """
