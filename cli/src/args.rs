@@ -145,12 +145,6 @@ pub(crate) fn hints(command: &Command, matches: &ArgMatches) -> Hints {
         let values = values.map(|value| format!(" {}", quote(&value.to_string_lossy())));
         if value_name(arg).starts_with("ATTR") {
             hints.packages.extend(values);
-        } else if arg.get_id() == "commit" {
-            hints.commit.extend(values.map(|value| format!(" --commit={}", value.trim_start())));
-        } else if command.get_name() == "fetch" && arg.get_long() == Some("policy") {
-            hints.fetch.insert_str(0, &format!(" --policy{}", String::from_iter(values)));
-        } else if command.get_name() == "fetch" && arg.get_short() == Some('o') {
-            hints.fetch.extend(values.map(|value| format!(" -o{value}")));
         } else if let Some(long) = arg.get_long()
             && project.get_arguments().any(|option| option.get_long() == Some(long))
         {

@@ -14,7 +14,7 @@ use report::{
     output::Colour,
 };
 
-use crate::context::Context;
+use crate::{context::Context, kept_options::KeptOptions};
 
 /// Formats the examples at the end of a help text. `tests/cli/help.rs` runs them.
 macro_rules! examples {
@@ -211,7 +211,8 @@ impl Cli {
         let result = context.and_then(|context| {
             crate::diagnostics::start(json)?;
             let call = with_terms(&context.call(), &self.command, matches);
-            let context = context.with_call(call).with_hints(hints.clone());
+            let context =
+                context.with_call(call).with_hints(hints.clone(), KeptOptions::new(matches));
             check_layout(&self.command, &context)?;
             let _node = keeps_node(&self.command).then(|| context.machine.keep_node());
 
@@ -222,7 +223,9 @@ impl Cli {
         });
         match result {
             Ok(code) => code,
-            Err(error) => error.complete_hint(hints).report(json),
+            Err(error) => {
+                KeptOptions::new(matches).add_to_error(error.complete_hint(hints)).report(json)
+            }
         }
     }
 }

@@ -20,7 +20,7 @@ use report::{
     network::NOT_SENT,
 };
 
-use crate::terminal::Terminal;
+use crate::{kept_options::KeptOptions, terminal::Terminal};
 
 /// The repository's `packages/` directory, and its released versions.
 const BUILTIN: Builtin = Builtin {
@@ -32,6 +32,7 @@ const BUILTIN: Builtin = Builtin {
 /// terms are no field of [`report::Context`], because programs construct that type.
 #[derive(Clone)]
 pub(crate) struct Context {
+    pub(crate) kept: KeptOptions,
     shown: report::Context,
     call: Call,
 }
@@ -52,10 +53,11 @@ impl Context {
 
     pub(crate) fn with_call(&self, call: Call) -> Self {
         let shown = report::Context { machine: call.machine.clone(), ..self.shown.clone() };
-        Self { shown, call }
+        Self { kept: self.kept.clone(), shown, call }
     }
 
-    pub(crate) fn with_hints(mut self, hints: Hints) -> Self {
+    pub(crate) fn with_hints(mut self, hints: Hints, kept: KeptOptions) -> Self {
+        self.kept = kept;
         self.shown.hints = hints;
         self
     }
@@ -126,5 +128,9 @@ pub(crate) fn with_cache(
 
     let machine = Machine::new(paths, BUILTIN, Arc::new(Terminal { json, quiet }));
     let call = Call::new(machine.clone());
-    Ok(Context { shown: report::Context { machine, json, quiet, hints: Hints::default() }, call })
+    Ok(Context {
+        shown: report::Context { machine, json, quiet, hints: Hints::default() },
+        call,
+        kept: KeptOptions::default(),
+    })
 }

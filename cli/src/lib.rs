@@ -18,6 +18,7 @@ mod context;
 mod diagnostics;
 mod evidence_file;
 mod installation;
+mod kept_options;
 mod launch;
 mod passphrase;
 mod recipe;

@@ -21,10 +21,6 @@ const COMMANDS: [(&str, usize); 10] = [
 #[derive(Debug, Clone, Default)]
 pub struct Hints {
     pub project: String,
-    /// The option `--commit`, which only some commands have.
-    pub commit: String,
-    /// The options `--policy` and `-o` of a fetch. A hint without the policy would accept more.
-    pub fetch: String,
     pub packages: Vec<String>,
 }
 
@@ -45,15 +41,8 @@ impl Hints {
         let is_usable = |package: &&String| name != "assize build" || !package.starts_with(" act:");
         let packages =
             self.packages.iter().filter(is_usable).take(if has_package { 0 } else { max });
-        let has_option = ["assize build", "assize fetch", "assize why"].contains(&name);
-        let commit = if has_option { &self.commit } else { "" };
-        let fetch = if name == "assize fetch" { &self.fetch } else { "" };
         // Put the packages first. Otherwise, an option such as `--wait` would consume a package
         // name as its value.
-        Some(format!(
-            "{name}{}{}{commit}{fetch}{rest}",
-            self.project,
-            packages.cloned().collect::<String>()
-        ))
+        Some(format!("{name}{}{}{rest}", self.project, packages.cloned().collect::<String>()))
     }
 }

@@ -215,7 +215,7 @@ fn missing_votes_name_the_uncommitted_file() {
     club.exits(4, "dave fetch -f app --commit=v9").has("v9");
     club.exits(4, "dave fetch a --commit").has("no Git repository");
     club.exits(10, "cd app; touch notes; dave fetch -o dist --policy '2 of everyone'")
-        .has("fetch --policy '2 of everyone' -o dist --commit");
+        .has("fetch --commit --policy '2 of everyone' -o dist");
 }
 
 #[test]

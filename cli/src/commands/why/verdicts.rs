@@ -314,7 +314,9 @@ impl Explainer<'_> {
     }
 
     fn hint(&self, text: &str) {
-        output::print_error(&output::hint(&self.context.hints.complete(text)));
+        output::print_error(&output::hint(
+            &self.context.kept.add_to(&self.context.hints.complete(text)),
+        ));
     }
 
     fn print_next_step(&self, action: &ActionId, verdict: &Verdict) -> Result<(), CliError> {
