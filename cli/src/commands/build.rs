@@ -182,7 +182,7 @@ impl Build {
         }
         for (action, _) in roots.values().filter(|_| options.share) {
             if store.realisation(action)?.is_none() {
-                context.tell("note: a result that was not built here gets no vote from this machine; add `--no-substitute` to check it");
+                context.tell("note: a result from other builders gets no vote from this machine; add `--no-substitute` to check it");
                 break;
             }
         }
