@@ -99,14 +99,23 @@ pub fn all(trust: &TrustState, findings: &[Finding]) -> Standings {
 }
 
 /// Returns the time of a builder's last signature, even if that signature no longer counts.
-///
-/// The time is only displayed, so a feed that cannot be read leaves it unknown.
-pub fn last_signature(trust: &TrustState, store: &store::Store, name: &Name) -> Option<u64> {
-    let mut times = trust.voters().keys_of(name).into_iter().filter_map(|key| {
-        let last = store.head(&key).ok()?.len().checked_sub(1)?;
-        Some(store.statements(&key, last).next()?.ok()?.statement().time)
-    });
-    trust.voters().as_of(name).or_else(|| times.next_back())
+pub fn last_signature(
+    trust: &TrustState,
+    store: &store::Store,
+    name: &Name,
+) -> Result<Option<u64>, CliError> {
+    if let Some(time) = trust.voters().as_of(name) {
+        return Ok(Some(time));
+    }
+
+    for key in trust.voters().keys_of(name).into_iter().rev() {
+        if let Some(last) = store.head(&key)?.len().checked_sub(1)
+            && let Some(signed) = store.statements(&key, last).next()
+        {
+            return Ok(Some(signed?.statement().time));
+        }
+    }
+    Ok(None)
 }
 
 /// Like [`all`], with the disagreements in the store.

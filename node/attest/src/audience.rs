@@ -35,8 +35,13 @@ impl AdmissionFile {
 
     /// Returns nothing for a damaged file, which the next round replaces.
     pub fn read(&self) -> Admission {
-        let records = self.0.read_or_discard();
-        records.ok().and_then(|mut all| all.remove(Self::RECORD)).unwrap_or_default()
+        match self.0.read_or_discard() {
+            Ok(mut records) => records.remove(Self::RECORD).unwrap_or_default(),
+            Err(error) => {
+                tracing::warn!(kind = %error.kind(), "cannot read which nodes are admitted");
+                Admission::default()
+            }
+        }
     }
 
     pub fn write(&self, admission: Admission) -> io::Result<()> {
@@ -72,7 +77,11 @@ impl Audience {
     /// Reads the audience. An unreadable file may belong to a private group, so an error results
     /// in [`Audience::Nobody`].
     pub fn read(home: &Path) -> Self {
-        Self::try_read(home).unwrap_or(Self::Nobody)
+        Self::try_read(home).unwrap_or_else(|error| {
+            // The error's text may quote the group's secret.
+            tracing::warn!(kind = %error.kind(), "cannot read the audience, so nothing is shared");
+            Self::Nobody
+        })
     }
 
     fn try_read(home: &Path) -> io::Result<Self> {

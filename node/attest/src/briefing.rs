@@ -137,10 +137,24 @@ impl VerifiedTail {
 impl Briefing {
     /// A damaged file counts as missing, and the next round of requests replaces it.
     pub fn load(home: &Path, key: &AttesterKey) -> Option<Self> {
-        let stored: Stored =
-            serde_json::from_slice(&fs::read(directory(home).join(bare(key))).ok()?).ok()?;
-        FORMAT.check(stored.version).ok()?;
-        Tail { key: *key, len: 0, entries: stored.tail }.verify()?.with_report(stored.report)
+        match Self::read(home, key) {
+            Ok(briefing) => Some(briefing),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => {
+                tracing::warn!(%key, %error, "cannot read the saved briefing");
+                None
+            }
+        }
+    }
+
+    fn read(home: &Path, key: &AttesterKey) -> io::Result<Self> {
+        let stored: Stored = serde_json::from_slice(&fs::read(directory(home).join(bare(key)))?)?;
+        FORMAT.check(stored.version)?;
+
+        let verified = Tail { key: *key, len: 0, entries: stored.tail }.verify();
+        verified
+            .and_then(|tail| tail.with_report(stored.report))
+            .ok_or_else(|| io::Error::other("it does not match its signatures"))
     }
 
     /// Returns the briefings of some keys and of their successors. `stored_successor` knows those whose

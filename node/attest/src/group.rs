@@ -112,17 +112,22 @@ impl GroupFile {
         &self,
         change: impl FnOnce(Option<Membership>) -> Result<Membership, E>,
     ) -> Result<(), E> {
-        let failed = |what, error| E::from(self.failed(what, error));
-        document::change(&self.path, "group.lock", failed, || {
-            let Membership { chain, address } = change(self.read()?)?;
-            let documents = chain.versions().iter().map(ToString::to_string).collect();
-            let text = serde_json::json!(Stored { version: FORMAT.version, address, documents })
-                .to_string();
-            if text.len() as u64 > FILE_BYTES_MAX {
-                return Err(failed("write", io::ErrorKind::FileTooLarge.into()));
-            }
-            Ok(((), text))
-        })
+        document::change(
+            &self.path,
+            "group.lock",
+            |what, error| self.failed(what, error).into(),
+            || {
+                let Membership { chain, address } = change(self.read()?)?;
+                let documents = chain.versions().iter().map(ToString::to_string).collect();
+                let text =
+                    serde_json::json!(Stored { version: FORMAT.version, address, documents })
+                        .to_string();
+                if text.len() as u64 > FILE_BYTES_MAX {
+                    return Err(self.failed("write", io::ErrorKind::FileTooLarge.into()).into());
+                }
+                Ok(((), text))
+            },
+        )
     }
 
     fn failed(&self, what: &'static str, source: io::Error) -> TrustStateError {

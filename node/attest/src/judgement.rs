@@ -107,12 +107,16 @@ impl RosterFile {
         &self,
         change: impl FnOnce(&mut Roster) -> Result<T, E>,
     ) -> Result<T, E> {
-        let failed = |what, error| E::from(self.failed(what, error));
-        document::change(&self.path, "trust.lock", failed, || {
-            let mut roster = self.read()?;
-            let result = change(&mut roster)?;
-            Ok((result, roster.to_json()))
-        })
+        document::change(
+            &self.path,
+            "trust.lock",
+            |what, error| self.failed(what, error).into(),
+            || {
+                let mut roster = self.read()?;
+                let result = change(&mut roster)?;
+                Ok((result, roster.to_json()))
+            },
+        )
     }
 
     fn failed(&self, what: &'static str, source: io::Error) -> TrustStateError {

@@ -159,7 +159,7 @@ impl Keys {
     /// Encrypts the attester's key. Also encrypts the attester's earlier keys, because an attacker
     /// who stole them could invalidate the current key's vote.
     pub fn encrypt(&self, passphrase: &[u8]) -> Result<(), KeyFileError> {
-        for path in self.retired() {
+        for path in self.list_retired()? {
             if let Some(key @ KeyFile::Plain(_)) = read(&path)? {
                 write(&path, &key.encrypt(passphrase)?.to_text())?;
             }
@@ -167,13 +167,32 @@ impl Keys {
         self.convert(|key| key.encrypt(passphrase))
     }
 
-    /// Returns the paths of the attester's earlier keys.
+    /// Returns the paths of the attester's earlier keys. If their directory cannot be read, only
+    /// the log says so.
     pub fn retired(&self) -> impl Iterator<Item = PathBuf> {
-        let files = fs::read_dir(self.dir.join("retired")).into_iter().flatten().flatten();
-        // A crash may leave a temporary file.
-        files
-            .filter(|file| !file.file_name().as_encoded_bytes().starts_with(b"."))
-            .map(|file| file.path())
+        let paths = self.list_retired().unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot list the earlier keys");
+            Vec::new()
+        });
+        paths.into_iter()
+    }
+
+    fn list_retired(&self) -> Result<Vec<PathBuf>, KeyFileError> {
+        let directory = self.dir.join("retired");
+        let entries = match fs::read_dir(&directory) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.map_err(io("read", &directory))?,
+        };
+
+        let mut paths = Vec::new();
+        for entry in entries {
+            let entry = entry.map_err(io("read", &directory))?;
+            // A crash may leave a temporary file.
+            if !entry.file_name().as_encoded_bytes().starts_with(b".") {
+                paths.push(entry.path());
+            }
+        }
+        Ok(paths)
     }
 
     /// Returns the attester's current and earlier public keys.
@@ -184,7 +203,8 @@ impl Keys {
     /// Returns the attester's earlier keys, and then the current one.
     #[doc(hidden)]
     pub fn current_and_retired(&self) -> Result<Vec<KeyFile>, KeyFileError> {
-        self.retired().chain([self.path()]).filter_map(|path| read(&path).transpose()).collect()
+        let paths = self.list_retired()?.into_iter().chain([self.path()]);
+        paths.filter_map(|path| read(&path).transpose()).collect()
     }
 
     /// Returns the path of the admin's key.
@@ -368,6 +388,17 @@ mod tests {
         fs::remove_file(&path).unwrap();
         fs::create_dir(&path).unwrap();
         assert!(matches!(keys.load(), Err(KeyFileError::Foreign { .. })));
+    }
+
+    #[test]
+    fn unreadable_earlier_keys_stop_encryption() {
+        let home = tempfile::tempdir().unwrap();
+        let keys = Keys::new(home.path());
+        keys.load_or_create().unwrap();
+        fs::write(home.path().join("keys/retired"), "no directory").unwrap();
+
+        assert!(matches!(keys.encrypt(b"secret"), Err(KeyFileError::Io { .. })));
+        assert!(matches!(keys.attesters(), Err(KeyFileError::Io { .. })));
     }
 
     /// Checks that a succession can be resumed after an interruption at any step.

@@ -128,10 +128,11 @@ impl Attester {
         let signed = SignedHead::sign(&self.key, &store.head(&self.public())?, now());
         let signed = signed.map_err(|error| AppendSignedError::from(SignError::from(error)))?;
         store.ingest([Evidence::Head(signed)]).map_err(AppendSignedError::from)?;
-        match is_head_due(store, &self.public())? {
-            true => Err(AttestError::LaterHead),
-            false => Ok(()),
+
+        if is_head_due(store, &self.public())? {
+            return Err(AttestError::LaterHead);
         }
+        Ok(())
     }
 }
 
@@ -259,10 +260,10 @@ pub fn status(
     key: &AttesterKey,
     built: &Realisation,
 ) -> Result<Option<Attested>, LookupError> {
-    match sharing::may_sign(store, built)? {
-        true => existing_attestation(store, key, built),
-        false => Ok(Some(Attested::Private)),
+    if !sharing::may_sign(store, built)? {
+        return Ok(Some(Attested::Private));
     }
+    existing_attestation(store, key, built)
 }
 
 /// Signs an attestation for a local execution, unless it has already been attested or the build is
@@ -372,12 +373,11 @@ fn existing_attestation(
     built: &Realisation,
 ) -> Result<Option<Attested>, LookupError> {
     let status = key_status(store, key)?;
-    let counts = |seq| status.invalidation(seq).is_none();
     let mut known = None;
     for claim in store.claims(&built.action)? {
         let statement = claim.statement();
         let Body::Built(attestation) = &statement.body else { continue };
-        if statement.attester != *key || !counts(statement.seq) {
+        if statement.attester != *key || status.invalidation(statement.seq).is_some() {
             continue;
         }
         if attestation.outputs != built.outputs {

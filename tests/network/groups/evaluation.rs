@@ -54,5 +54,7 @@ fn stored_group_keeps_its_derivations_and_votes() {
     club.exits(1, "jq '.version = 2' group.json >erin/group.json; erin group show")
         .has("newer version");
     club.exits(1, "echo { >erin/group.json; erin group show").has("group leave");
-    club.ok("erin group leave");
+    // Without either file, leaving could publish the builds of a private group.
+    club.exits(1, "echo { >erin/ties.json; erin group leave").has("ties.json");
+    club.ok("rm erin/ties.json; erin group leave");
 }

@@ -85,10 +85,11 @@ impl Board {
         let equivocations = equivocations(&judgement, store)?;
         let group = call.machine.group()?;
         let is_partial = summaries::has_excerpts(call, store)?;
-        let last_signatures = standings
-            .keys()
-            .map(|name| (name.clone(), standings::last_signature(&judgement, store, name)))
-            .collect();
+        let mut last_signatures = std::collections::BTreeMap::new();
+        for name in standings.keys() {
+            last_signatures
+                .insert(name.clone(), standings::last_signature(&judgement, store, name)?);
+        }
         Ok(Self {
             judgement,
             last_signatures,

@@ -111,6 +111,7 @@ impl Keys {
         self.write_record(&record)
     }
 
+    /// Returns `None` for a damaged record too, which [`Keys::read_doubt`] takes for a restore.
     fn read_record(&self) -> Result<Option<Record>, KeyFileError> {
         let path = self.record_path();
         let text = document::read(&path, FILE_BYTES_MAX).map_err(io("read", &path))?;

@@ -47,10 +47,10 @@ impl KeyFile {
         if text.starts_with("-----") {
             let secret = Box::new(PrivateKey::from_openssh(rewrap(text))?);
             let attester = attester(secret.public_key())?;
-            match secret.is_encrypted() {
-                true => Ok(Self::Encrypted { attester, secret }),
-                false => signing_key(&secret).map(Self::from).ok_or(FormatError::Algorithm),
+            if secret.is_encrypted() {
+                return Ok(Self::Encrypted { attester, secret });
             }
+            signing_key(&secret).map(Self::from).ok_or(FormatError::Algorithm)
         } else if text
             .split_once(' ')
             .is_some_and(|(first, _)| first.contains('-') && !first.contains(':'))

@@ -272,7 +272,7 @@ impl Call {
     /// would serve those builds to everyone.
     fn withhold_private(&self) -> Result<()> {
         let home = self.machine.home();
-        let Some(group) = self.private_group() else { return Ok(()) };
+        let Some(group) = self.private_group()? else { return Ok(()) };
 
         if NodeClient::connect(home).is_ok() {
             return Err(ExtraError::LeavesWhileServing.into());
@@ -280,25 +280,27 @@ impl Call {
         Ok(store::shared::withhold(home, &group).map_err(LookupError::from)?)
     }
 
-    /// Returns the id of the store's private group. Two files record it, and a user must be able to
-    /// leave even if they are damaged.
-    fn private_group(&self) -> Option<GroupId> {
+    /// Returns the id of the store's private group. Two files record it, so a user can leave even
+    /// if one of them is damaged.
+    fn private_group(&self) -> Result<Option<GroupId>> {
         let home = self.machine.home();
 
         // The errors stay out of the log, because they may quote the group's secret.
-        match self.machine.group() {
-            Ok(Some(group)) if Audience::read(home) != Audience::Everyone => {
-                return Some(group.first());
-            }
-            Ok(_) => {}
-            Err(_) => warn!("cannot read the group's file"),
+        let Ok(group) = self.machine.group() else {
+            warn!("cannot read the group's file");
+            return Ok(Ties::read(home)?.private);
+        };
+        if let Some(group) = group
+            && Audience::read(home) != Audience::Everyone
+        {
+            return Ok(Some(group.first()));
         }
 
         let Ok(ties) = Ties::read(home) else {
-            warn!("cannot read whether the store's group was private");
-            return None;
+            warn!("cannot read whether the store's earlier group was private");
+            return Ok(None);
         };
-        ties.private
+        Ok(ties.private)
     }
 
     /// Like [`Machine::group`], but asks the mirrors first.

@@ -65,7 +65,7 @@ enum Finding {
 }
 
 fn cache_key(store: &Store, key: &AttesterKey, set: &NarHash) -> String {
-    format!("checked entries {:?} {key} {set}", store.home())
+    format!("checked entries {} {key} {set}", store.home().display())
 }
 
 /// Reads the saved progress. After a cache miss or damage, the whole table is checked again.

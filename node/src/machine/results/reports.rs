@@ -108,7 +108,7 @@ impl Reports {
     pub(crate) fn are_calm(&self) -> bool {
         let mut reports = self.signatures.iter().flat_map(|signature| &signature.report);
         let has_dispute = reports
-            .any(|report| report.disputed.as_ref().is_some_and(|actions| !actions.is_empty()));
+            .any(|report| report.disputed.as_ref().is_none_or(|actions| !actions.is_empty()));
         if self.signatures.is_empty() || has_dispute {
             return false;
         }

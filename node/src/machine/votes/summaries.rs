@@ -201,6 +201,7 @@ fn from_entries(
             let status = if builders.is_empty() { Status::Untrusted } else { Status::Pending };
             Ok(Some(Summary { version, description, status, builders, ..Summary::unknown() }))
         }
+        // For any other doubt, the caller judges the package's whole graph.
         Err(_) => Ok(None),
     }
 }
