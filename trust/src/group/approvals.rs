@@ -26,6 +26,17 @@ pub struct Approval {
     pub version: Acknowledgement,
 }
 
+impl Approval {
+    fn is_about_any(&self, versions: &[Document]) -> bool {
+        versions.iter().any(|version| version.acknowledgement() == self.version)
+    }
+
+    /// Returns `false` if the statement no longer counts, for example because its key is revoked.
+    fn is_valid(&self, statuses: &KeyStatuses) -> bool {
+        statuses.get(&self.key).is_none_or(|status| status.invalidation(self.seq).is_none())
+    }
+}
+
 #[doc(hidden)]
 impl Document {
     /// Returns `true` if both versions have the same members and the same policy.
@@ -56,13 +67,8 @@ impl Chain {
         // While members review a change, the admins may publish further sets under the same rule.
         for run in self.since(agreed).chunk_by(Document::has_same_rule) {
             let last = run.last().expect("a chunk is not empty");
-            let is_about_run = |approval: &&Approval| {
-                run.iter().any(|version| version.acknowledgement() == approval.version)
-            };
-
-            if last.has_same_rule(agreed)
-                || is_quorum(agreed, approvals.iter().filter(is_about_run), statuses, now)
-            {
+            let of_run = approvals.iter().filter(|approval| approval.is_about_any(run));
+            if last.has_same_rule(agreed) || is_quorum(agreed, of_run, statuses, now) {
                 agreed = last;
             }
         }
@@ -85,8 +91,9 @@ impl Chain {
     /// Returns `first` and all later versions.
     pub fn since(&self, first: &Document) -> &[Document] {
         let versions = self.versions();
-        let is_earlier = |version: &Document| version.terms().number < first.terms().number;
-        &versions[versions.partition_point(is_earlier)..]
+        let start =
+            versions.partition_point(|version| version.terms().number < first.terms().number);
+        &versions[start..]
     }
 }
 
@@ -98,11 +105,11 @@ fn is_quorum<'a>(
     now: u64,
 ) -> bool {
     let voters = Voters::new(agreed.members(), None, statuses, now);
-    let is_valid = |approval: &&Approval| {
-        statuses.get(&approval.key).is_none_or(|status| status.invalidation(approval.seq).is_none())
-    };
-    let approvers = approvals.filter(is_valid).filter_map(|approval| voters.name_of(&approval.key));
-    let approvers = approvers.filter(|name| !voters.ineligible().contains_key(*name)).collect();
+    let approvers = approvals
+        .filter(|approval| approval.is_valid(statuses))
+        .filter_map(|approval| voters.name_of(&approval.key))
+        .filter(|name| !voters.ineligible().contains_key(*name))
+        .collect();
 
     Policy::compile(&agreed.terms().policy, agreed.members(), now)
         .is_ok_and(|policy| policy.is_met_by(&approvers))

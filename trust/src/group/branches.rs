@@ -20,14 +20,14 @@ impl Chain {
     /// Returns `true` if this chain has ended the branch whose last known version is `tip`: the admins
     /// of `tip` have signed a version of this chain with a greater number.
     pub fn outranks(&self, tip: &Document) -> bool {
-        let terms = tip.terms();
-        let is_signed = |version: &Document| {
-            let signers = terms.admins.iter().filter(|key| version.signatures.contains_key(key));
-            signers.count() >= terms.threshold
-        };
+        if self.current().first() != tip.first() {
+            return false;
+        }
 
-        let mut later = self.versions().iter().filter(|own| own.terms().number > terms.number);
-        self.current().first() == tip.first() && later.any(is_signed)
+        self.versions()
+            .iter()
+            .filter(|own| own.terms().number > tip.terms().number)
+            .any(|own| is_signed_by_admins_of(own, tip))
     }
 
     /// Returns `true` if a current admin has signed a version of `rival` that this chain lacks.
@@ -51,8 +51,15 @@ impl Chain {
             return Some(common);
         }
 
-        let is_common = |version: &&Document| old.find(&version.acknowledgement()).is_some();
-        let fork = self.versions().iter().rfind(is_common)?;
+        let fork =
+            self.versions().iter().rfind(|own| old.find(&own.acknowledgement()).is_some())?;
         self.since(fork).iter().rfind(|version| version.has_same_rule(agreed))
     }
+}
+
+/// Returns `true` if enough admins of `authority` have signed `version`.
+fn is_signed_by_admins_of(version: &Document, authority: &Document) -> bool {
+    let terms = authority.terms();
+    let signers = terms.admins.iter().filter(|key| version.signatures.contains_key(key));
+    signers.count() >= terms.threshold
 }

@@ -82,31 +82,36 @@ impl PackageSet {
 
 /// Converts the sets in a body of format 3 to the fields of [`PackageSet`].
 pub(super) fn decode(body: &mut Value) -> Result<(), GroupError> {
-    let invalid = || GroupError::Field {
-        field: "packages",
-        rule: "have a `catalogue` and no `attributes` in format 3",
-    };
-
     for set in
         body["packages"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut)
     {
-        let catalogue = set.remove(CATALOGUE).filter(Value::is_object).ok_or_else(invalid)?;
+        let catalogue = set.remove(CATALOGUE).filter(Value::is_object).ok_or_else(invalid_set)?;
         let catalogue: Catalogue = serde_json::from_value(catalogue)?;
         if set.insert(ATTRIBUTES.into(), [catalogue.to_attribute()].into()).is_some() {
-            return Err(invalid());
+            return Err(invalid_set());
         }
     }
     Ok(())
+}
+
+fn invalid_set() -> GroupError {
+    GroupError::Field {
+        field: "packages",
+        rule: "have a `catalogue` and no `attributes` in format 3",
+    }
+}
+
+fn encode_set(set: &PackageSet) -> Value {
+    json!({ "nar": set.nar, "size": set.size, "from": set.from, CATALOGUE: set.catalogue() })
 }
 
 /// Returns a body of format 3. People review it, so its fields keep the order of [`Terms`].
 pub(super) fn encode(terms: &Terms, secret: Option<String>) -> serde_json::Result<Vec<u8>> {
     const FIELDS: &str = "format name number previous first expires admins threshold roster policy mirrors peers packages assize secret";
 
-    let set = |set: &PackageSet| json!({ "nar": set.nar, "size": set.size, "from": set.from, CATALOGUE: set.catalogue() });
     let mut body = serde_json::to_value(terms)?;
     body["format"] = 3.into();
-    body["packages"] = terms.packages.iter().map(set).collect();
+    body["packages"] = terms.packages.iter().map(encode_set).collect();
     body["secret"] = secret.into();
 
     let mut text = serde_json::Serializer::pretty(Vec::new());

@@ -148,7 +148,9 @@ impl Document {
     /// Adds the signatures of another copy of this version.
     #[must_use]
     pub fn with_signatures_of(mut self, copy: &Self) -> Self {
-        self.signatures.extend(copy.signatures.iter().filter(|_| copy.id == self.id));
+        if copy.id == self.id {
+            self.signatures.extend(&copy.signatures);
+        }
         self
     }
 
@@ -199,8 +201,10 @@ impl Document {
 
     /// Returns `true` if this version claims to come directly after `previous`.
     pub fn follows(&self, previous: &Self) -> bool {
-        let place = |terms: &Terms| (terms.number, terms.previous, terms.first);
-        place(&self.terms) == place(&previous.next_terms())
+        let expected = previous.next_terms();
+        self.terms.number == expected.number
+            && self.terms.previous == expected.previous
+            && self.terms.first == expected.first
     }
 
     /// Fails unless a machine that has `previous`, or else a link to this version, may adopt it.
