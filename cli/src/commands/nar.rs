@@ -37,8 +37,8 @@ pub(crate) enum NarCommand {
     /// Unpack an archive to a new path
     #[command(after_help = examples!("assize nar restore result.nar copy"))]
     Restore {
-        /// Archive, or `-` for stdin
-        archive: PathBuf,
+        /// Archive file, hash of an archive in the store (`nar:…`), or `-` for stdin
+        archive: OsString,
         /// Path of the new file or directory
         to: PathBuf,
     },
@@ -95,8 +95,8 @@ impl NarCommand {
     }
 }
 
-fn restore(context: &Context, archive: &Path, to: &Path) -> Result<(), CliError> {
-    let bytes = Bytes::read(archive)?;
+fn restore(context: &Context, archive: &OsStr, to: &Path) -> Result<(), CliError> {
+    let bytes = Bytes::named(context, archive)?;
     let index = bytes.index()?;
     let refused = |error: &(dyn std::error::Error + 'static)| {
         CliError::from_error(Code::Failed, error).hint("choose a path that does not exist yet")
