@@ -4,7 +4,7 @@ use protocol::nar;
 use serde::Serialize;
 
 use super::{
-    Budget, Bytes, Difference, Members, Side, Sides, Text, Wasm, archive, bytes, limits, text,
+    Budget, Bytes, Difference, Members, Side, Sides, Text, Wasm, archive, bytes, elf, limits, text,
     tree, wasm,
 };
 
@@ -16,7 +16,8 @@ pub enum Content {
     Text(Text),
     /// Both files are WebAssembly modules.
     Wasm(Wasm),
-    /// Both files are `ar` archives (static libraries).
+    /// Both files are `ar` archives (static libraries), or executables for Linux. The members of an
+    /// executable are called `function NAME` and `section NAME`.
     Members(Members),
     /// Both files are NARs.
     Tree(Difference),
@@ -37,6 +38,8 @@ enum Unread {
     Wasm { side: Side, source: wasm::Damage },
     #[error("the {side} file is not a valid `ar` archive")]
     Members { side: Side, source: archive::Damage },
+    #[error("the {side} file is not a valid executable")]
+    Executable { side: Side, source: elf::Damage },
     #[error("the {side} file is not a valid NAR")]
     Tree { side: Side, source: nar::ReadError },
     #[error("a nested archive of {length} bytes exceeds the limit of {max} bytes", max = limits::NESTED_BYTES_MAX)]
@@ -80,6 +83,11 @@ fn compare_by_format(
             read(left, right, archive::read, |side, source| Unread::Members { side, source })?;
         let found = budget.nested(|budget| archive::compare(&left, &right, budget));
         Ok(found.ok_or(Unread::Deep)?.map(Content::Members))
+    } else if both(elf::is_executable) {
+        let (left, right) = read(left, right, elf::Executable::read, |side, source| {
+            Unread::Executable { side, source }
+        })?;
+        Ok(elf::compare(&left, &right, budget).map(Content::Members))
     } else if both(is_nar) {
         let length = left.len().max(right.len());
         if length > limits::NESTED_BYTES_MAX {

@@ -3,6 +3,7 @@
 //! ```text
 //! two NARs ─▶ tree.rs ─▶ content.rs ─┬▶ text.rs      lines
 //!              ▲                     ├▶ wasm.rs      sections, functions, instructions
+//!              │                     ├▶ elf.rs       functions and sections of a native executable
 //!              └── nested NAR ───────┼▶ archive.rs   members of a static library, each compared again
 //!                                    └▶ bytes.rs     everything else, and corrupted files
 //! Difference ─▶ render.rs ─▶ rows and text for people; serde creates JSON
@@ -22,6 +23,7 @@ mod bytes;
 #[doc(hidden)]
 pub mod component;
 mod content;
+mod elf;
 mod limits;
 mod render;
 #[cfg(test)]

@@ -80,6 +80,16 @@ pub(super) const SHOWN_SECTIONS_MAX: usize = 100;
 /// Maximum number of differing parts of each kind that are reported for a module.
 pub(super) const SHOWN_ITEMS_MAX: usize = 50;
 
+/// Maximum number of differing functions, and of sections, that are reported for an executable.
+pub(super) const SHOWN_NATIVE_PARTS_MAX: usize = 10;
+
+/// Maximum total size of an executable's functions, sections and names, as a multiple of its own
+/// size. A hostile file could otherwise have a million functions that each cover all of it.
+pub(super) const OVERLAP_MAX: usize = 8;
+
+/// Maximum length of a symbol that is turned back into a Rust path, in bytes.
+pub(super) const SYMBOL_BYTES_MAX: usize = 4096;
+
 /// Maximum number of functions that are disassembled around their first difference.
 pub(super) const DISASSEMBLED_FUNCTIONS_MAX: usize = 3;
 

@@ -7,7 +7,7 @@ use std::fmt::{self, Display};
 
 use super::{
     Bytes, Change, Code, Content, Detail, Difference, Field, Hunk, Item, ItemKind, Kind, LineKind,
-    MemberChange, Members, Section, Side, Sides, Text, Wasm, Window,
+    MemberChange, Members, Section, Side, Sides, Text, Wasm, Window, elf,
 };
 
 /// The kind of a row in a difference.
@@ -185,8 +185,18 @@ impl RowWriter {
     }
 
     fn members(&mut self, members: &Members) {
+        let is_executable = members.members.iter().any(|member| {
+            member.name.starts_with(elf::FUNCTION) || member.name.starts_with(elf::SECTION)
+        });
+        let noun = if is_executable { "" } else { "member " };
+        let others = if is_executable {
+            "functions and sections that differ, perhaps only in addresses"
+        } else {
+            "members that differ"
+        };
+
         for member in &members.members {
-            self.line(format_args!("member {}", member.name));
+            self.line(format_args!("{noun}{}", member.name));
             self.inside(|page| match &member.change {
                 MemberChange::Only { side, size } => {
                     page.line(format_args!("only on the {}, {}", side, bytes(*size)));
@@ -201,7 +211,7 @@ impl RowWriter {
                 }
             });
         }
-        self.omitted(members.omitted, "members that differ");
+        self.omitted(members.omitted, others);
         if members.reordered {
             self.line("members are in a different order");
         }

@@ -1,5 +1,6 @@
 //! Tests for how differences between whole archives are shown to the user.
 
+mod elf;
 mod laws;
 mod wasm;
 
