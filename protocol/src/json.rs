@@ -1,5 +1,5 @@
-//! Parses JSON that people review. A repeated field could make them and a program see different
-//! values.
+//! Parses JSON that people review, and rejects repeated fields. Otherwise, a reviewer could read
+//! the first value of a field while the program uses the last.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -11,6 +11,7 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
     serde_json::from_str(text)
 }
 
+/// Any JSON value in which no object repeats a field. The content is discarded.
 struct Unique;
 
 impl<'de> Deserialize<'de> for Unique {

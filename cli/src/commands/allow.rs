@@ -128,7 +128,8 @@ impl Allow {
             .hint(format!("run `assize use {}` first", self.name)));
         }
 
-        // A personal copy of a declared permission would stay after a colleague has deleted its line.
+        // With `--project`, a new permission is not added to the user's own list. There, it would
+        // stay in effect after a colleague has deleted its line from `access.txt`.
         let mut allowed = profile.allow(&self.name, |personal| {
             if self.revoke || !self.project {
                 change(personal);

@@ -1,4 +1,5 @@
-//! Starts the process of `optimizer.rs`.
+//! Starts the background process (`optimizer.rs`) that replaces a module's quickly compiled
+//! *baseline* code with optimized code.
 
 use std::{
     io::{self, Seek as _, Write as _},
@@ -17,7 +18,9 @@ use super::Modules;
 const RETRY_INTERVAL: Duration = Duration::from_hours(7 * 24);
 
 /// Starts the optimizer for the module whose baseline code is in `baseline`. Fails if that
-/// optimizer is already running.
+/// optimizer is already running, and does nothing if it has failed within [`RETRY_INTERVAL`].
+///
+/// `memory` limits the compiler's memory, and `code` the size of the machine code, both in bytes.
 pub(super) fn start(
     executable: &Path,
     cache: &Cache,
@@ -39,7 +42,7 @@ pub(super) fn start(
         .arg(cache.directory())
         .args([memory, code, std::process::id().into()].map(|number| number.to_string()))
         .stdin(module)
-        // The optimizer prints nothing. The descriptor keeps the lock until it exits.
+        // The optimizer prints nothing, so stdout can hold the lock on `baseline` until it exits.
         .stdout(claim)
         .stderr(Stdio::null())
         .current_dir("/");

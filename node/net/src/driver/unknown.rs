@@ -4,6 +4,10 @@
 //!
 //! Each key has its own evidence file (SPEC §12). The files need not be synced: peers resend any
 //! lost statements. The replicator decides which keys to keep, and how many bytes they may take up.
+//!
+//! A *proof* is any evidence about a key other than a statement: an equivocation, a revocation or a
+//! signed head. A key is *followed* if this node replicates its whole feed into the store, for
+//! example because the key is in the roster.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -58,7 +62,7 @@ pub(super) struct FeedState {
 /// The content of one file.
 struct Feed {
     path: PathBuf,
-    /// Length of the known items plus the file's header line, or 0 if there is no file.
+    /// Length of the header line and of the items added or loaded so far, or 0 if there are none.
     len: u64,
     /// Length of the file. While the file is being loaded, this value exceeds `len`.
     stored: u64,
@@ -307,7 +311,7 @@ impl Feed {
         Ok(IngestResult::New)
     }
 
-    /// Appends an item to the file, unless it has just been read from there.
+    /// Appends an item to the file. During `load`, the file already has it, so only `len` grows.
     fn append(&mut self, item: &Evidence) -> io::Result<Slot> {
         let mut bytes = if self.len == 0 { evidence::MAGIC.to_vec() } else { Vec::new() };
         let offset = self.len + bytes.len() as u64;

@@ -1,7 +1,8 @@
 //! Notices a script that waits for something that cannot happen.
 //!
 //! Only one process runs at a time, and sleeping takes no time. Such a script would therefore use a
-//! core until its time limit. It has made progress whenever a command, a path or some data is new.
+//! core until its time limit. A script makes *progress* when it runs a command, uses a path, or
+//! reads or writes data that it has not before. Repetitions and sleeps add to its *idleness*.
 
 use std::{
     borrow::Cow,
@@ -11,16 +12,19 @@ use std::{
 
 use crate::imports::number;
 
-/// Maximum sum of the following weights since the last progress.
+/// Maximum idleness since the last progress. Above it, the script counts as stuck.
 const IDLENESS_MAX: u32 = 5_000_000;
+/// The idleness that a sleep adds, whatever its duration.
 const SLEEP: u32 = 2_000;
+/// The idleness that a repeated command adds.
 const COMMAND: u32 = 100;
+/// The idleness that a repeated use of a path adds, or a repeated read or write of no bytes.
 const LOOK: u32 = 1;
 
 /// Maximum number of events that are remembered.
 const EVENTS_MAX: usize = 1 << 16;
 
-/// Maximum number of bytes at each end of some data by which it is recognized.
+/// Maximum number of bytes that are hashed at each end of a buffer, to recognize repeated data.
 const SAMPLE_BYTES_MAX: usize = 128;
 
 /// Maximum length of a command in a message, in characters.
@@ -54,7 +58,8 @@ impl Progress {
         self.idleness = if is_new { 0 } else { self.idleness.saturating_add(weight) };
     }
 
-    /// Notes a call with the memory that it has used. A failed call has none.
+    /// Records a WASI call. `regions` are the parts of the program's memory that the call has read
+    /// or written. A failed call has no regions.
     pub(super) fn call(&mut self, function: u8, regions: &[Cow<'_, [u8]>]) {
         match (function, regions) {
             (READ | WRITE, [data @ .., _count]) => {
@@ -76,7 +81,7 @@ impl Progress {
         self.idleness = self.idleness.saturating_add(SLEEP);
     }
 
-    /// Each argument ends with a NUL.
+    /// Records the start of a command. Each argument ends with a NUL.
     pub(super) fn enter(&mut self, args: &[Vec<u8>]) {
         self.note(args, COMMAND);
         let start = Vec::from_iter(args.iter().flatten().copied().take(4 * COMMAND_CHARS_MAX));
@@ -88,7 +93,7 @@ impl Progress {
         self.commands.pop();
     }
 
-    /// Returns one line for each of the innermost commands.
+    /// Returns the running commands for an error message, one on each line, innermost first.
     pub(super) fn place(&self) -> String {
         self.commands
             .iter()

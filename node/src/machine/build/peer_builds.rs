@@ -24,7 +24,8 @@ use crate::{
     running,
 };
 
-/// Maximum time for a requester's statement to arrive, which names the file of a fetch.
+/// Maximum time to wait for the requesting peer's attestation of a fetch. A rebuilder needs an
+/// attestation to learn which archive contains the fetched file.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state that all requests of peers share.
@@ -67,7 +68,8 @@ impl PeerBuilder {
             return Answer::Refused;
         }
         let Ok(_slot) = self.slots.try_acquire() else { return Answer::Busy };
-        // A command that has locked the action may be waiting for this very peer.
+        // Another local process has locked the action, and may have asked this same peer to build
+        // it. Waiting for the lock could then deadlock.
         if let Ok(Some(other)) = running::find(self.rebuilder.store().home(), &action)
             && other.pid != std::process::id()
         {
@@ -78,7 +80,7 @@ impl PeerBuilder {
                 "the build is private here".into()
             }
             Ok(Rebuilt::Built { .. }) => {
-                // This makes the node announce the vote at once.
+                // A status request makes the node reread the store, and announce the vote at once.
                 let _ = self.node.status().await;
                 return Answer::Done;
             }

@@ -1,6 +1,7 @@
-//! Judges a program that was installed on the members' signed results, which are the *entries* of
-//! their reports. Liars may have made up the program's steps. No honest member would ever vote on
-//! such steps, so the votes on the trail alone cannot reveal the lie.
+//! Judges a program whose installation relied on the members' signed results, which are the
+//! *entries* of their reports. The installation saved the steps that those entries list, as the
+//! program's *trail*. Dishonest members may have made up these steps. No honest member would ever
+//! vote on such steps, so the votes on the trail alone cannot reveal the lie.
 
 use std::collections::BTreeSet;
 
@@ -35,13 +36,13 @@ pub(super) struct SignedProgram<'p> {
 }
 
 impl<'p> SignedProgram<'p> {
-    /// Returns `None` for a program that was installed on the votes for each of its steps.
+    /// Returns `None` for a program whose installation relied on the votes for each of its steps.
     pub(super) fn new(reports: &'p Reports, trail: &'p Trail) -> Option<Self> {
         let (basis, last) = trail.basis.as_ref().zip(trail.steps.last())?;
         let mut signed =
             Self { reports, trail, basis, last, current: Vec::new(), is_withheld: false };
 
-        // One member's withheld page must not hide the entries of the others.
+        // If a page of one member's table is unavailable, the other members' entries still count.
         let wanted = Vec::from_iter(
             reports.tables(&basis.set).map(|table| (table.first, basis.name.as_str())),
         );
@@ -63,13 +64,17 @@ impl<'p> SignedProgram<'p> {
         self.basis.supports.iter().any(|saved| saved.entry.details == support.entry.details)
     }
 
+    /// Returns `true` if a member's current entry is unreadable, or matches none of the saved ones.
     pub(super) fn is_doubted(&self) -> bool {
         self.is_withheld || !self.current.iter().all(|support| self.matches_installation(support))
     }
 
-    /// Returns `true` if the entries still accept all steps. Any retraction invalidates all earlier
-    /// entries of a member, whose next report repeats the unaffected ones. The repeated entries
-    /// therefore count together with those that the installation has saved.
+    /// Returns `true` if the entries still satisfy the policy, or if one is unreadable. In both
+    /// cases, the policy must be uniform: a quorum for the last step must hold for all steps.
+    ///
+    /// A member's retraction invalidates all of their earlier entries, and their next report
+    /// repeats the unaffected ones. The repeated entries therefore count together with those that
+    /// the installation has saved.
     pub(super) fn is_still_accepted(&self) -> bool {
         let court = self.reports.court();
         let repeated = self.current.iter().filter(|support| self.matches_installation(support));
@@ -97,8 +102,8 @@ impl<'p> SignedProgram<'p> {
         support.stands(trust.key_statuses()) && !self.last.matches(&outputs)
     }
 
-    /// Evaluates the package, and returns its steps if they differ from the signed steps. Downloads
-    /// the set only if the program `is_doubted`.
+    /// Evaluates the package, and returns its steps if they differ from those in the saved trail.
+    /// Downloads the package set only if `is_doubted` is `true`.
     pub(super) fn real_trail(
         &self,
         call: &Call,

@@ -1,7 +1,8 @@
 //! Decides which files of a directory `npm pack` leaves out.
 //!
-//! A verifier need not have npm, and must not run it on a foreign package. Its rules resemble those of
-//! Git, but have many exceptions, so the tests compare this module with the real program.
+//! A verifier need not have npm, and must not run it on a foreign package. The rules of npm
+//! resemble those of `.gitignore`, but have many exceptions, so the tests compare this module with
+//! the real program.
 
 mod rules;
 #[cfg(test)]
@@ -15,15 +16,15 @@ use self::rules::Rule;
 pub(super) use self::rules::UnknownPattern;
 use super::subject::{Entry, Files, text};
 
-/// The litter of editors and of version control, in each directory.
+/// The default rules of each directory, which exclude files such as those of editors and of Git.
 const LITTER: &str = "*.orig .*.swp ._* .DS_Store .git .gitignore .hg .npmignore .npmrc .svn CVS npm-debug.log \
     /.lock-wscript /.wafpickle-* /archived-packages/** /build/config.gypi **/{.git,.hg,.svn,CVS}/**";
 
-/// The rules that `files` cannot override.
+/// The rules that the field `files` of `package.json` cannot override. A `!` includes a file.
 const FIXED: &str = "!/package.json !/{copying,licence,license,readme} !/{copying,licence,license,readme}.*[!~$] \
     .npmrc /.git /bun.lockb /package-lock.json /pnpm-lock.yaml /yarn.lock";
 
-/// Returns nothing unless the files are a package for npm.
+/// Returns the paths that `npm pack` would omit, or none if there is no valid `package.json`.
 pub(super) fn left_out(files: &Files) -> Result<BTreeSet<String>, UnknownPattern> {
     let contents =
         files.iter().filter_map(|(path, entry)| Some((text(path), Entry::content(entry)?)));
@@ -56,7 +57,8 @@ struct Level {
     directory: String,
     /// The last rule that matches decides.
     rules: Vec<Rule>,
-    /// `false` if the directory is visited only for some files in it. Its rules then add no others.
+    /// `false` if the directory is excluded, and is visited only because a rule may include
+    /// something below it. The directory's own rules then cannot include an excluded file.
     is_wanted: bool,
 }
 
@@ -98,7 +100,8 @@ impl Package<'_> {
         Ok(())
     }
 
-    /// Applies the rules of all levels. `applies` also gets the length of the rule's directory.
+    /// Returns `true` if the rules of all levels include a path. `applies` tests one rule, and gets
+    /// the offset at which the path becomes relative to that rule's directory.
     fn admits(&self, applies: impl Fn(&Rule, usize) -> bool) -> bool {
         self.levels.iter().fold(true, |so_far, level| {
             let decisive = level.rules.iter().rfind(|rule| applies(rule, level.directory.len()));
@@ -106,7 +109,7 @@ impl Package<'_> {
         })
     }
 
-    /// Returns the entries of `files`.
+    /// Returns the entries of the field `files` in `package.json`.
     fn listed(&self) -> impl Iterator<Item = &str> {
         let entries =
             self.manifest["files"].as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -142,7 +145,8 @@ impl Package<'_> {
             patterns.extend(FIXED.split(' ').map(String::from));
             patterns.extend(self.needed());
         } else if self.levels.len() == 1 {
-            // A listed file overrides the rules beside it, but only one level below the top.
+            // A file that `files` names overrides the ignore file of its own directory, but only if
+            // that directory is directly below the top.
             let listed = self.listed().filter(|entry| self.names_file(entry));
             let names =
                 listed.filter_map(|entry| entry.trim_start_matches('/').strip_prefix(directory));
@@ -152,7 +156,7 @@ impl Package<'_> {
         patterns
     }
 
-    /// Returns the rules that `files` stands for. Among the entries for single files, the first wins.
+    /// Translates the field `files` into rules. If several entries name one file, the first wins.
     fn selection(&self) -> Vec<String> {
         let (single, others): (Vec<_>, Vec<_>) =
             self.listed().partition(|entry| self.names_file(entry));
@@ -168,7 +172,8 @@ impl Package<'_> {
         patterns
     }
 
-    /// Returns the rules for the entry points, and for the dependencies inside the package.
+    /// Returns the rules that include the entry points (`browser`, `main` and `bin`), and that
+    /// exclude `node_modules` unless the package bundles dependencies.
     fn needed(&self) -> Vec<String> {
         let manifest = &self.manifest;
         let mut patterns = vec!["/node_modules".to_owned()];
