@@ -19,7 +19,7 @@ const SLEEP: u32 = 2_000;
 /// The idleness that a repeated command adds.
 const COMMAND: u32 = 100;
 /// The idleness that a repeated use of a path adds, or a repeated read or write of no bytes.
-const LOOK: u32 = 1;
+const LOOKUP: u32 = 1;
 
 /// Maximum number of events that are remembered.
 const EVENTS_MAX: usize = 1 << 16;
@@ -68,11 +68,11 @@ impl Progress {
                     let sample = (bytes.len(), &bytes[..len], &bytes[bytes.len() - len..]);
                     self.note(
                         sample,
-                        LOOK * u32::from(data.iter().all(|buffer| buffer.is_empty())),
+                        LOOKUP * u32::from(data.iter().all(|buffer| buffer.is_empty())),
                     );
                 }
             }
-            (OPEN | STAT | CREATE_DIRECTORY, _) => self.note(regions.first(), LOOK),
+            (OPEN | STAT | CREATE_DIRECTORY, _) => self.note(regions.first(), LOOKUP),
             _ => {}
         }
     }

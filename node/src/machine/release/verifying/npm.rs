@@ -17,11 +17,11 @@ pub(super) use self::rules::UnknownPattern;
 use super::subject::{Entry, Files, text};
 
 /// The default rules of each directory, which exclude files such as those of editors and of Git.
-const LITTER: &str = "*.orig .*.swp ._* .DS_Store .git .gitignore .hg .npmignore .npmrc .svn CVS npm-debug.log \
+const DEFAULT_RULES: &str = "*.orig .*.swp ._* .DS_Store .git .gitignore .hg .npmignore .npmrc .svn CVS npm-debug.log \
     /.lock-wscript /.wafpickle-* /archived-packages/** /build/config.gypi **/{.git,.hg,.svn,CVS}/**";
 
 /// The rules that the field `files` of `package.json` cannot override. A `!` includes a file.
-const FIXED: &str = "!/package.json !/{copying,licence,license,readme} !/{copying,licence,license,readme}.*[!~$] \
+const MANDATORY_RULES: &str = "!/package.json !/{copying,licence,license,readme} !/{copying,licence,license,readme}.*[!~$] \
     .npmrc /.git /bun.lockb /package-lock.json /pnpm-lock.yaml /yarn.lock";
 
 /// Returns the paths that `npm pack` would omit, or none if there is no valid `package.json`.
@@ -124,7 +124,7 @@ impl Package<'_> {
 
     /// Returns the rules of a directory, as the lines of an `.npmignore`.
     fn patterns(&self, directory: &str) -> Vec<String> {
-        let mut patterns = Vec::from_iter(LITTER.split(' ').map(String::from));
+        let mut patterns = Vec::from_iter(DEFAULT_RULES.split(' ').map(String::from));
 
         if directory.is_empty() && self.manifest["files"].is_array() {
             patterns.extend(self.selection());
@@ -142,7 +142,7 @@ impl Package<'_> {
         }
 
         if directory.is_empty() {
-            patterns.extend(FIXED.split(' ').map(String::from));
+            patterns.extend(MANDATORY_RULES.split(' ').map(String::from));
             patterns.extend(self.needed());
         } else if self.levels.len() == 1 {
             // A file that `files` names overrides the ignore file of its own directory, but only if
