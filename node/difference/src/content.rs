@@ -4,8 +4,8 @@ use protocol::nar;
 use serde::Serialize;
 
 use super::{
-    Budget, Bytes, Difference, Members, Side, Sides, Text, Wasm, archive, bytes, elf, limits, text,
-    tree, wasm,
+    Budget, Bytes, Difference, Member, MemberChange, Members, Side, Sides, Text, Wasm, archive,
+    bytes, elf, limits, text, tree, wasm,
 };
 
 /// The difference between the contents of two files.
@@ -66,6 +66,32 @@ pub(super) fn compare(left: &[u8], right: &[u8], budget: &mut Budget) -> Option<
     }
 }
 
+/// Describes the parts of an executable like the members of an archive. Returns `None` if no part
+/// is listed.
+fn as_members(changes: elf::Changes<'_>) -> Option<Members> {
+    if changes.listed.is_empty() {
+        return None;
+    }
+
+    let mut members = Vec::new();
+    for elf::Listed { title, contents } in changes.listed {
+        let Sides { left, right } = contents.map(Option::unwrap_or_default);
+        let change = if contents.right.is_none() {
+            MemberChange::Only { side: Side::Left, size: left.len() as u64 }
+        } else if contents.left.is_none() {
+            MemberChange::Only { side: Side::Right, size: right.len() as u64 }
+        } else if members.len() < limits::DISASSEMBLED_FUNCTIONS_MAX {
+            let content = bytes::compare(left, right).map(Content::Bytes);
+            MemberChange::Differs { fields: Vec::new(), content }
+        } else {
+            let content = Some(Content::Unopened { lengths: bytes::lengths(left, right) });
+            MemberChange::Differs { fields: Vec::new(), content }
+        };
+        members.push(Member { name: title, change });
+    }
+    Some(Members { members, omitted: changes.omitted, reordered: false })
+}
+
 /// Compares two files according to their common format. Returns `Ok(None)` if they have none, or if
 /// this comparison finds no difference.
 fn compare_by_format(
@@ -87,7 +113,7 @@ fn compare_by_format(
         let (left, right) = read(left, right, elf::Executable::read, |side, source| {
             Unread::Executable { side, source }
         })?;
-        Ok(elf::compare(&left, &right, budget).map(Content::Members))
+        Ok(as_members(elf::compare(&left, &right, budget)).map(Content::Members))
     } else if both(is_nar) {
         let length = left.len().max(right.len());
         if length > limits::NESTED_BYTES_MAX {

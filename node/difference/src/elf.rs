@@ -1,8 +1,8 @@
 //! Compares native executables for Linux by their functions and their sections.
 //!
 //! A function that grows moves all later ones, and thereby changes the addresses in their callers.
-//! Without a disassembler, such a caller cannot be told from a changed function. The functions are
-//! therefore ranked by how much they differ, and only the first are listed.
+//! Without a disassembler, such a caller looks like a changed function. The functions are therefore
+//! ranked by how much they differ, and only the first are listed.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -11,9 +11,9 @@ use object::{
 };
 use protocol::plain;
 
-use super::{Budget, Content, Member, MemberChange, Members, Side, Sides, bytes, limits};
+use super::{Budget, Sides, limits};
 
-/// The words with which the names of an executable's members begin.
+/// The words with which the titles of an executable's parts begin.
 pub(super) const FUNCTION: &str = "function ";
 pub(super) const SECTION: &str = "section ";
 
@@ -38,6 +38,18 @@ type Parts<'a> = BTreeMap<&'a [u8], Vec<&'a [u8]>>;
 pub(super) struct Executable<'a> {
     functions: Parts<'a>,
     sections: Parts<'a>,
+}
+
+/// The functions and the sections that differ between two executables.
+pub(super) struct Changes<'a> {
+    pub(super) listed: Vec<Listed<'a>>,
+    pub(super) omitted: u64,
+}
+
+pub(super) struct Listed<'a> {
+    /// A text such as `function main`, escaped by `protocol::plain`.
+    pub(super) title: String,
+    pub(super) contents: Sides<Option<&'a [u8]>>,
 }
 
 /// A function or a section that differs.
@@ -97,28 +109,27 @@ fn add<'a>(
     Ok(())
 }
 
-/// Compares two executables. Returns `None` if the difference is outside all sections.
-pub(super) fn compare(
-    left: &Executable<'_>,
-    right: &Executable<'_>,
+/// Compares two executables. A difference outside all sections gives no changes.
+pub(super) fn compare<'a>(
+    left: &Executable<'a>,
+    right: &Executable<'a>,
     budget: &mut Budget,
-) -> Option<Members> {
+) -> Changes<'a> {
     let mut functions = changed(&left.functions, &right.functions);
     functions.sort_by_cached_key(|function| Reverse(function.extent()));
     let sections = changed(&left.sections, &right.sections);
 
-    let mut found = Members { members: Vec::new(), omitted: 0, reordered: false };
+    let mut changes = Changes { listed: Vec::new(), omitted: 0 };
     for (noun, parts) in [(FUNCTION, functions), (SECTION, sections)] {
         for (rank, part) in parts.iter().enumerate() {
             if rank < limits::SHOWN_NATIVE_PARTS_MAX && budget.take_entry() {
-                found.members.push(part.member(noun, found.members.len()));
+                changes.listed.push(Listed { title: part.title(noun), contents: part.contents });
             } else {
-                found.omitted += 1;
+                changes.omitted += 1;
             }
         }
     }
-
-    if found.members.is_empty() { None } else { Some(found) }
+    changes
 }
 
 fn changed<'a>(left: &Parts<'a>, right: &Parts<'a>) -> Vec<Changed<'a>> {
@@ -151,24 +162,10 @@ impl Changed<'_> {
         Extent::SameSize { changed_per_mille: 1000 * changed as u64 / left.len() as u64 }
     }
 
-    /// Describes the part. Only the first members of a list show their bytes.
-    fn member(&self, noun: &str, position: usize) -> Member {
-        let Sides { left, right } = self.contents.map(Option::unwrap_or_default);
-        let change = if self.contents.right.is_none() {
-            MemberChange::Only { side: Side::Left, size: left.len() as u64 }
-        } else if self.contents.left.is_none() {
-            MemberChange::Only { side: Side::Right, size: right.len() as u64 }
-        } else if position < limits::DISASSEMBLED_FUNCTIONS_MAX {
-            let content = bytes::compare(left, right).map(Content::Bytes);
-            MemberChange::Differs { fields: Vec::new(), content }
-        } else {
-            let content = Some(Content::Unopened { lengths: bytes::lengths(left, right) });
-            MemberChange::Differs { fields: Vec::new(), content }
-        };
-
+    fn title(&self, noun: &str) -> String {
         let symbol = &self.name[..self.name.len().min(limits::SYMBOL_BYTES_MAX)];
-        let name =
+        let title =
             format!("{noun}{:#}", rustc_demangle::demangle(&String::from_utf8_lossy(symbol)));
-        Member { name: plain::escape_name(name.as_bytes(), limits::NAME_BYTES_MAX), change }
+        plain::escape_name(title.as_bytes(), limits::NAME_BYTES_MAX)
     }
 }
