@@ -37,7 +37,7 @@ local assize = import 'assize.libsonnet';
     // The linker only warns of a call that disagrees with the function's definition, although it traps.
     allowSignatureMismatch:: false,
     runtime+:: if self.allowSignatureMismatch then [] else ['--fatal-warnings'],
-  },
+  } + $.linux.cc,
 
   // The same packages with a frozen copy of the system layer, for programs that builds run. A change to the layer
   // therefore repeats none of their work. See system/README.md.
@@ -54,12 +54,16 @@ local assize = import 'assize.libsonnet';
   libc:: (import 'libc/libc.libsonnet')(assize, $),
   fast:: (import 'fast/fast.libsonnet')(assize, $),
   wasm:: (import 'wasm/wasm.libsonnet')(assize, $),
+  linux:: (import 'linux/linux.libsonnet')(assize, $),
 
   // In a project, the name `shell` belongs to `assize shell`.
   sh:: (import 'shell/shell.libsonnet')(assize, $),
 
   // The packages that need a compiler which no registry has. A group builds these, too.
   hiddenPackages:: ['gofmt', 'rg', 'fd', 'hexyl', 'tokei', 'difft', 'resvg-source', 'ruff', 'typst', 'hello-modules'],
+
+  // The packages that take hours, and that a group builds only if it names them.
+  optionalPackages:: ['llvm'],
 
   catalogue:: (import 'catalogue.libsonnet')($),
   packageIndex:: (import 'index.libsonnet')($),
@@ -73,6 +77,8 @@ local assize = import 'assize.libsonnet';
   clang: compiler.hastened { check:: $.hello.check },
   originalClang:: compiler.clang { check:: ($ { clang: self.originalClang }).hello.check },
   sysroot: compiler.sysroot { check:: $.hello.check },
+
+  llvm:: (import 'llvm/llvm.libsonnet')(assize, $),
 
   // Needs only stage 0: a program in WebAssembly text, and the lists that it prints.
   numbers: (import 'numbers/numbers.libsonnet')(assize, stage0.wat),

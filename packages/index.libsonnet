@@ -16,6 +16,6 @@ function(packages)
       local lines = std.prune([std.get(differences, name), inherited]),
       differences: if lines != [] then std.join('. ', lines),
     }
-    for name in std.set(std.objectFields(packages) + packages.hiddenPackages)
+    for name in std.set(std.objectFields(packages) + packages.hiddenPackages + packages.optionalPackages)
     if std.isObject(packages[name]) && std.objectHasAll(packages[name], 'license')
   }

@@ -9,6 +9,8 @@ function(assize, packages)
     },
   });
   {
+    musl:: musl,
+
     // The headers that wasi-libc has removed from musl.
     addedHeaders:: assize.derivation({
       name: 'musl-headers',

@@ -30,14 +30,14 @@ function(assize, packages) assize.package {
     include: ['libcxx/src', 'libcxx/libc', 'libcxxabi/include', 'libunwind/include'],
     files: files,
   }),
-  local flags = ['-std=c++23', '-D_LIBCPP_BUILDING_LIBRARY', '-DLIBCXX_BUILDING_LIBCXXABI'],
-  local abi = [
+  libraryFlags:: ['-std=c++23', '-D_LIBCPP_BUILDING_LIBRARY', '-DLIBCXX_BUILDING_LIBCXXABI'],
+  abiFiles:: [
     'abort_message', 'cxa_aux_runtime', 'cxa_default_handlers', 'cxa_demangle', 'cxa_exception',
     'cxa_exception_storage', 'cxa_guard', 'cxa_handlers', 'cxa_personality', 'cxa_vector', 'cxa_virtual',
     'fallback_malloc', 'private_typeinfo', 'stdlib_exception', 'stdlib_new_delete', 'stdlib_stdexcept',
     'stdlib_typeinfo',
   ],
-  local standard = [
+  standardFiles:: [
     'algorithm', 'any', 'atomic', 'barrier', 'bind', 'call_once', 'charconv', 'chrono', 'condition_variable',
     'condition_variable_destructor', 'error_category', 'exception', 'expected', 'filesystem/directory_entry',
     'filesystem/directory_iterator', 'filesystem/filesystem_clock', 'filesystem/filesystem_error',
@@ -51,8 +51,8 @@ function(assize, packages) assize.package {
   build:: cc.library({
     name: 'c++',
     objects:
-      units('cxxabi', flags + ['-D_LIBCXXABI_BUILDING_LIBRARY'], ['libcxxabi/src/%s.cpp' % it for it in abi]) +
-      units('libcxx', flags, ['libcxx/src/%s.cpp' % it for it in standard]) +
+      units('cxxabi', this.libraryFlags + ['-D_LIBCXXABI_BUILDING_LIBRARY'], ['libcxxabi/src/%s.cpp' % it for it in this.abiFiles]) +
+      units('libcxx', this.libraryFlags, ['libcxx/src/%s.cpp' % it for it in this.standardFiles]) +
       units('unwind', ['-D_LIBUNWIND_HIDE_SYMBOLS'], ['libunwind/src/Unwind-wasm.c']) +
       cc.units({ name: 'unwind', src: own, files: ['tag.s'] }),
   }),

@@ -2,7 +2,11 @@
 function(assize, packages) {
   local prepared = self,
   local rust = packages.rust,
-  local pins = import 'files.json',
+
+  // ../llvm replaces these two fields, and `tools`.
+  pins:: import 'files.json',
+  directory:: 'prepared',
+  local pins = prepared.pins,
 
   local copy(name, input, path) =
     assize.run({ name: name, tool: packages.tools.files, inputs: { from: input }, args: ['copy', path, '/out/' + name] }),
@@ -12,7 +16,7 @@ function(assize, packages) {
   output(name, recipe, components)::
     local download = assize.fetch({ name: name, archive: pins[name].archive, hash: pins[name].hash }) {
       billOfMaterials:: { isComplete: true, components: components },
-      prebuilt:: 'Built by the Assize project; `packages/prepared/rebuild` repeats that',
+      prebuilt:: 'Built by the Assize project; `packages/%s/rebuild` repeats that' % prepared.directory,
     };
     if name in pins && pins[name].recipe == recipe.drv then copy(name, download, '/in/from') else recipe,
 
@@ -29,12 +33,12 @@ function(assize, packages) {
 
   local library(target, processor) = rust.bitcode(target, processor, 'strip') { cpuSeconds: 30 },
   local bindgen(version) = rust.bindgen(version, (import '../rust/bindgen.json')[version]) { cpuSeconds: 150 },
-  local all =
+  tools::
     [{ name: wasmOptName, recipe: wasmOpt, cpuSeconds: 1500 }, library('wasm32-unknown-unknown', 'mvp')] +
     [library(target, 'generic') for target in std.objectFields(rust.libraries)] +
     std.map(bindgen, ['0.2.129', '0.2.130', '0.2.131']),
 
-  recipes:: { [tool.name]: tool.recipe for tool in all },
+  recipes:: { [tool.name]: tool.recipe for tool in prepared.tools },
   // The script `rebuild` adds the hashes to these rows.
-  rows:: std.lines(['%s %s %d' % [tool.name, tool.recipe.drv, tool.cpuSeconds] for tool in all]),
+  rows:: std.lines(['%s %s %d' % [tool.name, tool.recipe.drv, tool.cpuSeconds] for tool in prepared.tools]),
 }

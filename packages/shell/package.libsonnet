@@ -61,9 +61,14 @@ function(assize, packages)
     archive:: error 'package `%s`: set `src` or `archive`' % this.name,
     src:: packages.sources.unpack(this),
     dependencies:: [],
-    local libraries = withIndirect(this.dependencies),
+    target:: 'wasm32-wasip1',
+    local isNative = packages.linux.isTarget(this.target, ['wasm32-wasip1']),
+    local libraries = [if isNative then packages.linux.dependency(this, library) else library for library in withIndirect(this.dependencies)],
     sockets:: std.any([std.get(it, 'sockets', false) for it in this.dependencies]),
-    local target = if this.sockets then packages.wasip2 else { compiler: {}, env: {}, finishPhase: '' },
+    local target =
+      if isNative then packages.linux.script(this)
+      else if this.sockets then packages.wasip2
+      else { compiler: {}, env: {}, finishPhase: '' },
     exceptions:: shell.compiler { dependencies:: libraries }.exceptions ||
                  assize.glob(patched, packages.unix.paths('**/*.%s', 'C c++ cc cpp cxx')) != [],
     compiler:: shell.compiler { dependencies:: libraries, flags:: this.flags, exceptions:: this.exceptions } + target.compiler,
@@ -91,7 +96,7 @@ function(assize, packages)
     local configurePhase = command('/in/phase configure', this.configureFlags) + '\n',
     configurePhase:: configurePhase,
     buildPhase:: command('/in/phase build', makeFlags) + '\n',
-    checkPhase:: if this.sockets then '' else command('/in/phase check', makeFlags) + '\n',
+    checkPhase:: if isNative || this.sockets then '' else command('/in/phase check', makeFlags) + '\n',
     installPhase:: command('/in/phase install', makeFlags) + '\n',
     finishPhase:: command('/in/phase finish', [this.installed]) + '\n' + target.finishPhase,
 
@@ -117,7 +122,8 @@ function(assize, packages)
         src: patched,
         [if this.commands != [] then 'commands']: shell.commands(this.commands),
         [if this.patches != [] then 'unpatched']: this.src,
-        phase: assize.source('phases.sh'),
+        phase: if isNative then target.phases else assize.source('phases.sh'),
+        [if isNative then 'usual-phase']: assize.source('phases.sh'),
         [if this.dependencies != [] then 'pc']: pkgConfig(libraries),
         [if this.dependencies != [] then 'pkgconf']: assize.asTool(packages.frozen.sh.pkgconf),
       } + this.inputs,

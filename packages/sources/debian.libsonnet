@@ -283,6 +283,12 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
     hash: 'sha256:adc44c628b74a7a4eff4fbed4681e8fdc8ffe8e4bc31aa9ea6a41a07a2281d23',
     component: { name: 'zstd', bundled: [copy('xxhash', 'BSD-2-Clause')] },
   },
+  'llvm-toolchain-22': {
+    debian: 'llvm-toolchain-22/llvm-toolchain-22_22.1.8-1~deb13u5.debian.tar.xz',
+    hash: 'sha256:42f6bc9fdf0c6871561ea90887dfb543077d3a526d4712302956c4c92c1883a5',
+    unapplied: untried,
+    component: { name: 'llvm' },
+  },
   lz4: {
     debian: 'lz4/lz4_1.10.0-4.debian.tar.xz',
     hash: 'sha256:8d276c3254182c2c9cf319b9a6504cf257c56b441f37d3db8ad97d33d46a0911',

@@ -141,7 +141,7 @@ function(assize, packages)
       revisions: std.mapWithKey(function(_, it) fetch(it), sources.revisions),
       archives: {
         [name]: assize.fetch(package.archive)
-        for name in std.objectFields(packages) + packages.hiddenPackages + ['bison', 'flex']
+        for name in std.objectFields(packages) + packages.hiddenPackages + packages.optionalPackages + ['bison', 'flex']
         for package in [packages[name]]
         if std.objectHasAll(package, 'archive') && !std.objectHasAll(package, 'lock')
       },

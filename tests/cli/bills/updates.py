@@ -11,7 +11,8 @@ from project import ROOT, Project
 SET = """
 local assize = import 'assize.libsonnet', packages = import '@packages', tools = packages.tools;
 {
-  sources:: (import 'sources/sources.libsonnet')(assize, $), hiddenPackages:: [], bison:: {}, flex:: {},
+  sources:: (import 'sources/sources.libsonnet')(assize, $), hiddenPackages:: [], optionalPackages:: [],
+  bison:: {}, flex:: {},
   tools:: tools, unix:: packages.unix, stage0:: packages.stage0,
   catalogue:: tools.write({ name: 'catalogue', file: 'catalogue.md', text: '' }),
   other: tools.write({ name: 'other', file: 'a', text: '' }),
