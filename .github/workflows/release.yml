@@ -35,7 +35,8 @@ jobs:
       - run: rustup default 1.95.0 && cargo install --locked --debug --path cli
       # Each recipe fails unless its files have the pinned hashes.
       - run: packages/rust/rebuild ~/rust && packages/prepared/rebuild ~/prepared && packages/go/rebuild ~/go-wasm
-      - run: cli/dist/compilers dist ~/rust ~/prepared ~/go-wasm
+      - run: packages/llvm/rebuild ~/llvm
+      - run: cli/dist/compilers dist ~/rust ~/prepared ~/llvm ~/go-wasm
       - run: cli/dist/earlier-compilers dist
         env: { ASSIZE_RELEASE_URL: '${{ github.server_url }}/${{ github.repository }}/releases/latest/download' }
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0

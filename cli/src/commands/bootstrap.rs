@@ -10,19 +10,21 @@ use report::{
 
 use crate::context::Context;
 
-/// Make the compiler for Rust or Go, if it cannot be downloaded
+/// Make a compiler from its sources, if it cannot be downloaded
 ///
-/// Runs Assize's own recipe outside the sandbox, on x86-64 Linux. The recipe for Rust needs rustup,
-/// and adds components to it. It fails unless the files have their pinned hashes. If it is
-/// interrupted, run the command again to continue.
+/// Each recipe fails unless its files have their pinned hashes. If it is interrupted, run the
+/// command again to continue.
 ///
-/// `prepared` rebuilds the tools for modules that come with Assize, such as wasm-bindgen, and
-/// compares them with their pinned hashes.
+/// `rust` and `go` run outside the sandbox, on x86-64 Linux. The recipe for Rust needs rustup, and
+/// adds components to it.
+///
+/// `llvm` builds the clang for native targets, and `prepared` the tools for modules, such as
+/// wasm-bindgen. Both build inside the sandbox.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize bootstrap rust --dry-run"))]
 pub(crate) struct Bootstrap {
     /// Recipe, or the hash of a missing file, which may be from an earlier version of Assize
-    #[arg(value_name = "rust|go|prepared|nar:…")]
+    #[arg(value_name = "rust|go|llvm|prepared|nar:…")]
     compiler: String,
 
     /// Only print the path of the recipe
@@ -35,7 +37,7 @@ impl Bootstrap {
         let recipe =
             compiler_recipes::find(&context.machine, &self.compiler)?.ok_or_else(|| {
                 CliError::new(Code::NotFound, format!("no recipe makes `{}`", self.compiler))
-                    .hint("name `rust`, `go` or `prepared`; a newer compiler needs a newer version of Assize")
+                    .hint("name `rust`, `go`, `llvm` or `prepared`; a newer compiler needs a newer version of Assize")
             })?;
         context.tell(&format!("the recipe {}", recipe.needs));
         if !self.dry_run {

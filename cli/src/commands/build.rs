@@ -103,6 +103,7 @@ impl Build {
         self.to.check(context)?;
         let store = context.machine.store()?;
 
+        context.call().announce_long_build(&store, &root, &evaluation)?;
         if self.dry_run {
             self.print_plan(context, &store, &evaluation)?;
             return Ok(ExitCode::SUCCESS);

@@ -27,7 +27,26 @@ const STATUS_MARKS: [&str; 2] = ["-- ", "warn "];
 
 const SIGNS_OF_THREADS: [&str; 3] = ["failed to spawn thread", "os_pipe", "Failed to create pipe"];
 
+/// The complaints of Autoconf and CMake about a test that would have to run a native program.
+const SIGNS_OF_NATIVE_TESTS: [&str; 3] = [
+    "cannot run test program while cross compiling",
+    "cannot run C compiled programs",
+    "try_run() invoked in cross-compiling mode",
+];
+
 pub(super) fn cure(tail: &str) -> Option<String> {
+    if SIGNS_OF_NATIVE_TESTS.iter().any(|symptom| tail.contains(symptom)) {
+        return Some(
+            "builds cannot run native programs or components, so this test has no result; give its answer in `configureFlags`"
+                .into(),
+        );
+    }
+    if tail.lines().any(reports_native_program) {
+        return Some(
+            "builds run only WebAssembly, so they cannot start a native program; build that program as a package without `target`, and add it to `inputs`"
+                .into(),
+        );
+    }
     if SIGNS_OF_THREADS.iter().any(|symptom| tail.contains(symptom)) {
         return Some(
             "builds have no threads; if a build script uses the crate `cc`, run `cargo update cc`"
@@ -49,6 +68,12 @@ pub(super) fn cure(tail: &str) -> Option<String> {
     let listed = lines[..last].iter().rev().take_while(|line| reports_absence(line)).count();
     let cures = BTreeSet::from_iter((last - listed..=last).filter_map(cure_at));
     Some(Vec::from_iter(cures).join("; "))
+}
+
+/// Returns `true` if the shell or make has found a program, but the sandbox could not load it.
+fn reports_native_program(line: &str) -> bool {
+    let command = line.strip_suffix(": Not supported").and_then(|start| start.rsplit_once(": "));
+    command.is_some_and(|(_, path)| path.contains('/') && !path.contains([' ', '\'']))
 }
 
 fn reports_absence(line: &str) -> bool {
@@ -125,6 +150,19 @@ fn library(line: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn starting_native_code_is_explained() {
+        for (tail, is_native) in [
+            ("make: ./gen: Not supported\nmake: *** [Makefile:2: a] Error 127", true),
+            ("script: line 1: tools/gen: Not supported", true),
+            ("configure: error: cannot run test program while cross compiling", true),
+            ("CMake Error: try_run() invoked in cross-compiling mode, please set", true),
+            ("chown: can't change 'a/b': Not supported", false),
+        ] {
+            assert_eq!(cure(tail).is_some_and(|cure| cure.contains("native")), is_native, "{tail}");
+        }
+    }
 
     #[test]
     fn each_build_system_gets_the_missing_package() {

@@ -9,7 +9,6 @@ use eval::Evaluation;
 use protocol::id::NarHash;
 use store::Store;
 
-use super::prepared_tools;
 use crate::{
     machine::{
         Call, Machine, Result,
@@ -20,13 +19,14 @@ use crate::{
 };
 
 /// The directory of each recipe, with its needs and its cost.
-const RECIPES: [(&str, &str); 3] = [
+const RECIPES: [(&str, &str); 4] = [
     (
         "rust",
         "needs rustup on x86-64 Linux, and takes up to an hour on two cores; the tools for a first \
          npm package then take another 15 minutes",
     ),
-    (prepared_tools::DIRECTORY, "needs the Rust compiler, and takes about 20 minutes on two cores"),
+    ("prepared", "needs the Rust compiler, and takes about 20 minutes on two cores"),
+    ("llvm", "needs no native compiler, and takes one to three hours on two cores"),
     ("go", "needs x86-64 Linux, and takes about three minutes on two cores"),
 ];
 

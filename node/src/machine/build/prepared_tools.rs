@@ -1,4 +1,5 @@
-//! Builds the tools that a release would provide, such as wasm-bindgen.
+//! Builds the tools that a release would provide, such as wasm-bindgen and the clang for native
+//! targets.
 //!
 //! A package set pins each tool by its hash, and has the derivation that gives it. Unlike the
 //! recipe of a compiler, that derivation runs in the sandbox, so it needs no consent.
@@ -6,7 +7,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
 };
 
@@ -25,11 +26,13 @@ use crate::{
     schedule::peer_archive,
 };
 
-/// The directory of the tools in a package set, and the name of their attribute.
-pub(super) const DIRECTORY: &str = "prepared";
+/// The directories of the tools in a package set, which are also the names of their attributes.
+const DIRECTORIES: [&str; 2] = ["llvm", "prepared"];
 
 struct PreparedTool {
     name: String,
+    /// The attribute of the derivation that gives the tool.
+    recipe: String,
     cpu_seconds: u64,
     /// The directory of the set that pins the tool.
     set: PathBuf,
@@ -55,14 +58,27 @@ fn missing(call: &Call, store: &Store, evaluation: &Evaluation) -> Result<Vec<Pr
             break;
         }
         let set = set?.path;
-        let table = fs::read(set.join(DIRECTORY).join("files.json")).unwrap_or_default();
-        let rows: BTreeMap<String, Row> = serde_json::from_slice(&table).unwrap_or_default();
-        for (name, Row { archive, cpu_seconds }) in rows {
-            let nar = archive.split('+').next().and_then(|hash| wanted.take(&hash.parse().ok()?));
-            tools.extend(nar.map(|nar| PreparedTool { name, cpu_seconds, set: set.clone(), nar }));
+        for directory in DIRECTORIES {
+            for (name, Row { archive, cpu_seconds }) in read_rows(&set.join(directory))? {
+                let nar =
+                    archive.split('+').next().and_then(|hash| wanted.take(&hash.parse().ok()?));
+                if let Some(nar) = nar {
+                    let recipe = format!("{directory}.recipes.\"{name}\"");
+                    tools.push(PreparedTool { name, recipe, cpu_seconds, set: set.clone(), nar });
+                }
+            }
         }
     }
     Ok(tools)
+}
+
+/// Reads the `files.json` in a directory, which the sets of earlier versions may lack.
+fn read_rows(directory: &Path) -> io::Result<BTreeMap<String, Row>> {
+    match fs::read(directory.join("files.json")) {
+        Ok(table) => Ok(serde_json::from_slice(&table)?),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
+        Err(error) => Err(error),
+    }
 }
 
 /// Adds a file in an output to the store, as a fetch would. Fails unless it has the pinned hash.
@@ -106,9 +122,8 @@ impl Call {
         // The derivations are Assize's own, even if a foreign source needs the tools.
         let call =
             self.with_purpose(Purpose::Build).with(|request| request.authorship = Authorship::Own);
-        for PreparedTool { name, set, nar, .. } in &tools {
-            let attribute = format!("{DIRECTORY}.recipes.\"{name}\"");
-            let (root, recipe) = call.evaluate(&Project::at(set), Some(&attribute), Mode::Build)?;
+        for PreparedTool { name, recipe, set, nar, .. } in &tools {
+            let (root, recipe) = call.evaluate(&Project::at(set), Some(recipe), Mode::Build)?;
             let realised = call.build(store, &root, &recipe, &BuildOptions::default())?;
             for output in requested_outputs(&recipe, &realised.roots) {
                 add_file(store, &store.open_nar(&output.nar)?, name, *nar)?;

@@ -24,8 +24,27 @@ impl BuildOptions {
     }
 }
 
+/// Minimum CPU time that surprises even a user who has asked for a build, in seconds.
+const SURPRISING_SECONDS: f64 = 3600.0;
+
 #[doc(hidden)]
 impl Call {
+    /// Tells the cost of a package that takes hours, unless the votes in the store accept it.
+    pub fn announce_long_build(
+        &self,
+        store: &Arc<Store>,
+        root: &Path,
+        evaluation: &Evaluation,
+    ) -> Result<()> {
+        if let Some(cost) = self.cost(root, evaluation)?
+            && cost.cpu_seconds >= SURPRISING_SECONDS
+            && self.lack_of_votes(store, evaluation).is_some()
+        {
+            self.machine.notify(Event::WillBuild { name: &evaluation.roots[0].name, cost: &cost });
+        }
+        Ok(())
+    }
+
     /// Tells the cost of the packages that must be built, and asks once if that takes long. Returns the
     /// temporary node, which the builds use again.
     pub fn announce_builds<'p>(
