@@ -61,7 +61,7 @@ class Claims:
         for store, row in self.file["stores"].items():
             names = [*(listed if store == "set" else []), *row["packages"]]
             claims += [Claim(name, needs=row.get("needs", []), store=row["directory"]) for name in names]
-        whole_set = [claim.name for claim in claims if claim.store == self.file["stores"]["set"]["directory"]]
+        whole_set = [*listed, *self.file["stores"]["set"]["packages"]]
         claims = [replace(claim, needs=whole_set) if claim.needs == ["@set"] else claim for claim in claims]
         for name, row in self.read(f"{TWINS}/tasks.toml").items():
             if "twin" in row:

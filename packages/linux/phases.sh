@@ -13,7 +13,7 @@ find_native() { return 1; }
 is_named_like_product() {
   case $1 in
     *.o | *.lo) [ -n "$(find /in/src -name "$(basename "${1%.*}").[cS]*")" ] ;;
-    *) [ -f "/out/bin/${1##*/}" ] ;;
+    *) [[ -f "/out/bin/${1##*/}" || "bin/${1##*/}" = "$main_program" ]] ;;
   esac
 }
 
@@ -28,12 +28,15 @@ refuse_leftovers() {
 }
 
 if [ "$1" = finish ]; then
+  main_program=$2
   cd /out || exit
   refuse_leftovers
 
   # A project's directory often has another name than its only program.
   programs=$(find bin -type f 2>/dev/null || true)
-  if [[ "${2%/*}" = bin && ! -e "$2" && -f "$programs" ]]; then ln -s "${programs#bin/}" "$2"; fi
+  if [[ "${main_program%/*}" = bin && ! -e "$main_program" && -f "$programs" ]]; then
+    ln -s "${programs#bin/}" "$main_program"
+  fi
 
   # Native programs get no wrappers.
   is_wasm() { return 1; }

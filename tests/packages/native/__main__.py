@@ -1,0 +1,222 @@
+"""Builds static executables for Linux, and runs them natively and under QEMU.
+
+usage: python3 -B tests/packages/native [CLASS]...
+
+`assize` must be on the PATH. `.ci/prove llvm/native` makes the compiler first.
+"""
+
+import json
+import re
+import sys
+import unittest
+
+from people import KEPT, PROCESSORS, ROOT, Person, WithPeople, release_address, start
+
+sys.path.append(str(ROOT / "tests/network/lab"))
+
+from audits import lie  # noqa: E402
+
+GUIDE = (ROOT / "docs/packaging/native.md").read_text()
+(BUILD_FILE,) = re.findall(r"```jsonnet\n(.*?)```", GUIDE, re.S)
+
+
+class Project(WithPeople):
+    def setUp(self):
+        super().setUp()
+        self.alice = self.builder("alice")
+
+    def define(self, expression, processor="x86_64"):
+        self.alice.write("build.jsonnet", f"""
+            local assize = import 'assize.libsonnet', packages = import '@packages';
+            local target = '{processor}-unknown-linux-musl';
+            local src = assize.source('.', exclude=['build.jsonnet', '*.lock']);
+            {expression}""")
+
+    def build(self, expression, processor="x86_64", code=0):
+        self.define(expression, processor)
+        return self.alice.shell("assize build -o ../dist", code)
+
+    def assert_prints(self, expression, program, expected):
+        for processor in PROCESSORS:
+            with self.subTest(processor):
+                self.build(expression, processor)
+                self.assertEqual(self.alice.shell(start(processor, f"../dist/bin/{program}")), expected)
+                self.assertNotIn("INTERP", self.alice.shell(f"readelf --segments ../dist/bin/{program}"))
+
+
+class Plans(Project):
+    """Nothing provides the compiler here, and no test builds it."""
+
+    def builder(self, name):
+        return Person(self, name, KEPT / "native/without-compiler", release="")
+
+    def setUp(self):
+        super().setUp()
+        self.alice.check_out("threads")
+
+    def test_locked_files_belong_to_the_present_recipes(self):
+        rows = json.loads(self.alice.run("eval --builtin llvm.rows")).splitlines()
+        locked = json.loads((ROOT / "packages/llvm/files.json").read_text())
+        self.assertEqual(
+            [row.split()[:2] for row in rows],
+            [[name, row["recipe"]] for name, row in locked.items()],
+            "users would have to build the compiler; run packages/llvm/rebuild",
+        )
+
+    def test_cost_is_stated_first(self):
+        self.define(C.PACKAGE)
+        self.assertRegex(self.alice.shell("assize build --dry-run 2>&1"), r"`llvm-.*building takes about \d{3} min")
+        self.assertRegex(self.alice.run("build --builtin --dry-run llvm 2>&1"), r"`llvm` is built here.* \d{3} min")
+
+    def test_group_builds_the_compiler_only_on_request(self):
+        packages = "assize eval --builtin --list; assize eval --builtin hiddenPackages"
+        self.assertNotIn("llvm", self.alice.shell(packages))
+
+        self.alice.env["ASSIZE_HOME"] = self.top / "admin"
+        self.alice.run("group start club --as alice --only llvm --mirror http://127.0.0.1:1 --push www --yes")
+        self.assertIn("llvm", self.alice.run("search --group --offline"))
+
+    def test_unsupported_project_is_explained(self):
+        for package, message in [
+            (C.PACKAGE + "{ target:: 'x86_64-pc-windows-gnu' }", "choose one of wasm32-wasip1, aarch64-"),
+            ("(packages.cc { target:: 'arm-linux' }).object({ name: 'a', src: src, file: 'main.c' })", "no compiler"),
+            (C.PACKAGE + "{ buildSystem:: 'meson' }", "Meson cannot build for a native target"),
+            (C.PACKAGE + "{ dependencies:: [packages.zlib] }", "the recipe of `zlib` is only for WebAssembly"),
+        ]:
+            with self.subTest(package):
+                self.define(package)
+                self.assertIn(message, self.alice.shell("! assize build --dry-run 2>&1"))
+
+
+class C(Project):
+    PACKAGE = "packages.sh.program { name:: 'threads', src:: src, target:: target }"
+
+    def setUp(self):
+        super().setUp()
+        self.alice.check_out("threads")
+
+    def test_makefile_needs_one_field(self):
+        self.assert_prints(self.PACKAGE, "threads", "2.5 8\n")
+
+    def test_linker_replaces_an_existing_file(self):
+        self.assert_prints(self.PACKAGE + "{ buildPhase:: 'make && make -B' }", "threads", "2.5 8\n")
+
+    def test_program_is_neither_run_nor_installed(self):
+        self.build(self.PACKAGE)
+        for command in ["run -f . .", "install -f . ."]:
+            self.assertIn("runs only WebAssembly", self.alice.shell(f"! assize {command} 2>&1"))
+
+    def test_list_of_files_needs_one_field(self):
+        program = """local cc = packages.cc { target:: target };
+            cc.program({ name: 'threads', objects: cc.units({ name: 'threads', src: src, files: ['*.c'] }) })"""
+        self.assert_prints(program, "threads", "2.5 8\n")
+
+    def test_dependency_gets_the_same_target(self):
+        main = 'int main() { printf("%lx", crc32(0, "a", 1)); }'
+        self.alice.write("main.c", f"#include <stdio.h>\n#include <zlib.h>\n{main}")
+        phases = "buildPhase:: 'make libz.a', configureFlags:: ['--static']"
+        zlib = f"packages.sh.library {{ name:: 'z', src:: packages.zlib.src, {phases} }}"
+        self.assert_prints(f"{self.PACKAGE} {{ dependencies:: [{zlib}] }}", "threads", "e8b7be43")
+
+    def test_generator_must_be_webassembly(self):
+        main = r'int main() { puts("int main() { __builtin_printf(\"made\"); }"); }'
+        self.alice.write("gen.c", f"#include <stdio.h>\n{main}")
+        self.alice.write("Makefile", "GEN = ./gen\nthreads: $(GEN)\n\t$(GEN) >made.c\n\t$(CC) -o $@ made.c\n")
+        self.assertIn("cannot start a native program", self.build(self.PACKAGE, code=100))
+
+        generator = "packages.sh.program { name:: 'gen', src:: src, buildPhase:: 'make gen' }"
+        mended = f"{self.PACKAGE} {{ inputs:: {{ gen: {generator} }}, makeFlags:: ['GEN=/in/gen/bin/gen'] }}"
+        self.assert_prints(mended, "threads", "made")
+
+    def test_leftovers_of_another_compiler_are_refused(self):
+        for leftover in ["make main.o", "make && rm main.o && sed -i s/main.o/main.c/ Makefile"]:
+            self.alice.shell(leftover)
+            self.assertIn("is from an earlier build", self.build(self.PACKAGE, code=100))
+
+
+class CMake(Project):
+    def test_project_needs_one_field(self):
+        self.alice.check_out("threads")
+        self.assert_prints(C.PACKAGE + "{ buildSystem:: 'cmake' }", "threads", "2.5 8\n")
+
+
+class Guide(WithPeople):
+    def test_project_becomes_a_reproduced_release(self):
+        # Bob can get the compiler only from the group.
+        alice, bob, carol = self.newcomer("alice", release_address()), self.newcomer("bob"), self.newcomer("carol")
+        alice.write("greet.c", '#include <stdio.h>\nint main() { puts("Hello, world!"); }')
+        alice.write("Makefile", "greet: greet.c\n")
+        alice.shell("git init -q && assize init")
+        alice.write("build.jsonnet", BUILD_FILE)
+        alice.shell("git add . && git -c user.name=a -c user.email=a@example.org commit -qm first")
+
+        ticket = alice.start_node()
+        alice.run(f"group start club --as alice --member bob={bob.key()} --node '{ticket}' --only numbers --yes")
+        for person in [bob, carol]:
+            person.shell(f"git clone ../alice . && assize join --yes '{alice.run('group show --link')}'")
+        bob.start_node()
+
+        people = {person.name: person for person in [alice, bob, carol]}
+        for session in re.findall(r"```console\n(.*?)```", GUIDE, re.S):
+            for name, line, expected in re.findall(r"^(\w+)\$ (.*)\n((?:(?!\w+\$ ).*\n)*)", session, re.M):
+                self.assertRegex(people[name].shell(line), "(?s)^" + re.escape(expected).replace("…", ".*") + "$")
+
+
+class RealPrograms(WithPeople):
+    """Two members build each program, and the tests use the bytes that a third person downloads."""
+
+    def setUp(self):
+        super().setUp()
+        self.members = [self.builder("alice"), self.builder("bob")]
+        self.carol = self.newcomer("carol")
+        for person in [*self.members, self.carol]:
+            person.check_out("real")
+        for member in self.members:
+            ticket = member.start_node()
+            self.carol.shell(f"assize peer add '{ticket}' && assize trust add {member.name} '{ticket}'")
+
+    def download(self, name):
+        """Puts the source into `../source`, and each executable into `../PROCESSOR/bin`."""
+        self.members[0].shell(f"assize build sources.{name} -o ../source && chmod -R u+wx ../source")
+        for processor in PROCESSORS:
+            build = f"assize build --share --no-substitute {processor}.{name}"
+            built = [member.shell(build) for member in self.members]
+            self.assertEqual(built[0], built[1])
+            self.carol.shell(f"assize fetch {processor}.{name} --policy '2 of alice,bob' --wait 60 -o ../{processor}")
+
+    def assert_lie_is_located(self, name, symbol, function):
+        verify = f"assize verify ../x86_64/bin/{name} . --attribute x86_64.{name}"
+        self.assertIn("reproduced from source by alice, bob", self.carol.shell(verify))
+
+        program = self.top / "x86_64/bin" / name
+        mangled = self.carol.shell(f"nm -j {program} | grep -x '{symbol}'").strip()
+        listing = self.carol.shell(f"objdump --file-offsets --disassemble={mangled} {program}")
+        content = bytearray(program.read_bytes())
+        content[int(re.search(r"File Offset: (\w+)", listing)[1], 16)] ^= 1
+        program.chmod(0o755)
+        program.write_bytes(content)
+        self.assertIn(f"function {function}\n", self.carol.shell(verify, 102))
+
+        mallory = self.newcomer("mallory")
+        self.carol.run(f"trust add mallory {mallory.key()}")
+        nar = self.carol.run("nar dump x86_64 | tee false.nar | assize store import -").split()[0]
+        action = json.loads(self.members[0].shell(f"assize --json show x86_64.{name}"))["data"]["action"]
+        lie(mallory, action, self.carol, (self.top / "false.nar").stat().st_size, nar)
+        self.assertIn(f"function {function}\n", self.carol.shell(f"assize audit diff x86_64.{name}"))
+
+    def test_zstd(self):
+        self.download("zstd")
+
+        tools = f"ZSTD_BIN='{self.top}/x86_64/bin/zstd' DATAGEN_BIN=./datagen"
+        said = self.carol.shell(f"cd ../source/tests && make datagen && {tools} sh playTests.sh 2>&1")
+        self.assertIn("zstdmt round-trip tests", said)
+
+        self.carol.shell("seq 2000000 >../numbers")
+        packed = self.carol.shell("../x86_64/bin/zstd -T4 -c ../numbers | sha256sum")
+        arm = start("aarch64", "../aarch64/bin/zstd")
+        self.assertEqual(self.carol.shell(f"{arm} -T4 -c ../numbers | sha256sum"), packed)
+        self.carol.shell(f"zstd -c ../numbers | {arm} -d | cmp - ../numbers")
+        self.assert_lie_is_located("zstd", "ZSTD_compressStream2", "ZSTD_compressStream2")
+
+
+unittest.main()

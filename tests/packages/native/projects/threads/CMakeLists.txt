@@ -1,0 +1,6 @@
+cmake_minimum_required(VERSION 3.20)
+project(threads C)
+find_package(Threads REQUIRED)
+add_executable(threads main.c)
+target_link_libraries(threads Threads::Threads)
+install(TARGETS threads)

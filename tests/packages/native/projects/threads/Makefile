@@ -1,0 +1,2 @@
+threads: main.o
+	$(CC) -pthread -o $@ main.o
