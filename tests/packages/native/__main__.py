@@ -2,7 +2,7 @@
 
 usage: python3 -B tests/packages/native [CLASS]...
 
-`assize` must be on the PATH. `.ci/prove llvm/native` makes the compilers first.
+`assize` must be on the PATH. `.ci/prove llvm/native` makes the compiler first.
 """
 
 import json
@@ -17,20 +17,7 @@ sys.path.append(str(ROOT / "tests/network/lab"))
 from audits import lie  # noqa: E402
 
 GUIDE = (ROOT / "docs/packaging/native.md").read_text()
-RUST_FILE, C_FILE = re.findall(r"```jsonnet\n(.*?)```", GUIDE, re.S)
-
-FEATURES = """\
-threads 4000
-assembly 22 42
-C Pair(1.5, 1099511627777)
-C++ [7, -1]
-wide 18446744073709551617
-child exit status: 3
-socket
-dropped
-caught true
-backtrace true
-"""
+(BUILD_FILE,) = re.findall(r"```jsonnet\n(.*?)```", GUIDE, re.S)
 
 
 class Project(WithPeople):
@@ -57,31 +44,6 @@ class Project(WithPeople):
                 self.assertNotIn("INTERP", self.alice.shell(f"readelf --segments ../dist/bin/{program}"))
 
 
-class Rust(Project):
-    def setUp(self):
-        super().setUp()
-        self.alice.check_out("features")
-
-    def workspace(self, profile):
-        return f"packages.rust.workspace({{ src: assize.source('.'), target: target, profile: '{profile}' }})"
-
-    def test_threads_unwinding_assembly_and_c_work(self):
-        for profile in ["dev", "release"]:
-            self.assert_prints(self.workspace(profile), "features", FEATURES)
-        self.assertIn("0123456789abcdef", self.alice.shell("readelf --notes ../dist/bin/features"))
-
-    def test_profile_can_abort_strip_and_optimize_across_crates(self):
-        self.build(self.workspace("small"))
-        said = self.alice.shell("../dist/bin/features || echo $?")
-        self.assertEqual(said, FEATURES.split("dropped")[0] + "134\n")
-        self.assertNotIn(".symtab", self.alice.shell("readelf --sections ../dist/bin/features"))
-
-    def test_script_that_starts_native_code_is_explained(self):
-        self.alice.write("build.rs", """fn main() {
-            let script = "cd $OUT_DIR && echo 'int main() {}' >probe.c && cc probe.c && ./a.out";
-            assert!(std::process::Command::new("sh").args(["-c", script]).status().unwrap().success());
-        }""")
-        self.assertIn("cannot start a native program", self.build(self.workspace("dev"), code=100))
 class Plans(Project):
     """Nothing provides the compiler here, and no test builds it."""
 
@@ -139,9 +101,8 @@ class C(Project):
     def test_linker_replaces_an_existing_file(self):
         self.assert_prints(self.PACKAGE + "{ buildPhase:: 'make && make -B' }", "threads", "2.5 8\n")
 
-    def test_example_of_the_guide_builds_but_is_not_run(self):
-        self.alice.write("build.jsonnet", C_FILE)
-        self.assertEqual(self.alice.shell("assize build -o ../dist >&2 && ../dist/bin/greet"), "2.5 8\n")
+    def test_program_is_neither_run_nor_installed(self):
+        self.build(self.PACKAGE)
         for command in ["run -f . .", "install -f . ."]:
             self.assertIn("runs only WebAssembly", self.alice.shell(f"! assize {command} 2>&1"))
 
@@ -181,10 +142,12 @@ class CMake(Project):
 
 class Guide(WithPeople):
     def test_project_becomes_a_reproduced_release(self):
-        # Bob can get the compilers only from the group.
+        # Bob can get the compiler only from the group.
         alice, bob, carol = self.newcomer("alice", release_address()), self.newcomer("bob"), self.newcomer("carol")
-        alice.shell("cargo init --name greet && cargo generate-lockfile && assize init")
-        alice.write("build.jsonnet", RUST_FILE)
+        alice.write("greet.c", '#include <stdio.h>\nint main() { puts("Hello, world!"); }')
+        alice.write("Makefile", "greet: greet.c\n")
+        alice.shell("git init -q && assize init")
+        alice.write("build.jsonnet", BUILD_FILE)
         alice.shell("git add . && git -c user.name=a -c user.email=a@example.org commit -qm first")
 
         ticket = alice.start_node()
@@ -240,20 +203,6 @@ class RealPrograms(WithPeople):
         action = json.loads(self.members[0].shell(f"assize --json show x86_64.{name}"))["data"]["action"]
         lie(mallory, action, self.carol, (self.top / "false.nar").stat().st_size, nar)
         self.assertIn(f"function {function}\n", self.carol.shell(f"assize audit diff x86_64.{name}"))
-
-    def test_ripgrep(self):
-        self.download("rg")
-
-        # Its tests start the `rg` in the directory above their own executable.
-        cargo = f"cd ../source && cargo test --locked --test integration --target-dir '{KEPT}/native/target' --no-run"
-        tests = self.carol.shell(f"{cargo} 2>&1").rsplit("(", 1)[1].strip(")\n")
-        said = self.carol.shell(f"cd .. && install -D '{tests}' suite/deps/run && cp x86_64/bin/rg suite && suite/deps/run")
-        self.assertRegex(said, r"test result: ok. \d{3} passed; 0 failed")
-        print(said.strip().splitlines()[-1])
-
-        found = self.carol.shell(start("aarch64", "../aarch64/bin/rg -j4 -n 'fn [a-z_]+' ../source/crates | sort"))
-        self.assertEqual(found, self.carol.shell("grep -rnE 'fn [a-z_]+' ../source/crates | sort"))
-        self.assert_lie_is_located("rg", "_RNvC.*_2rg4main", "rg::main")
 
     def test_zstd(self):
         self.download("zstd")

@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from replay import ROOT, Replay, assize, run
+from replay import ROOT, Replay, run
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))
 KEPT = CACHE / "assize-tests"
@@ -66,22 +66,6 @@ class Packages(WithReplay):
     def test_changed_object_is_caught(self):
         self.assert_confirmed(Replay(CLANG, self.work / "honest"), *SET, "hello")
         self.assertEqual(Tampering(CLANG, self.work / "false").differences(*SET, "hello"), ["bin/hello.wasm"])
-
-
-class Stage0(WithReplay):
-    store = "rust/home"
-
-    def test_committed_tools_are_equal(self):
-        replay = Replay(CLANG, self.work)
-        project = ["--file", ROOT / "packages/stage0/seeds.jsonnet", "--root", ROOT / "packages"]
-        tools = sorted((ROOT / "packages/stage0/seeds").iterdir())
-        self.assertTrue(tools)
-
-        for tool in tools:
-            with self.subTest(tool.stem):
-                assize("build", *project, tool.stem, "--output", self.work / tool.stem)
-                self.assertTrue((self.work / tool.stem / "bin" / tool.name).read_bytes() == tool.read_bytes())
-                self.assert_confirmed(replay, *project, tool.stem)
 
 
 class Compiler(WithReplay):

@@ -1,8 +1,7 @@
-// ripgrep and zstd, unchanged. On musl, ripgrep compiles jemalloc with `configure` and make.
+// zstd, unchanged.
 local packages = import '@packages';
-local sources = { rg: packages.rg.src, zstd: packages.sources.unpack(packages.zstd) };
+local sources = { zstd: packages.sources.unpack(packages.zstd) };
 local programs(target) = {
-  rg: packages.rust.program({ name: 'rg', src: sources.rg, target: target }),
   zstd: packages.sh.program { name:: 'zstd', src:: sources.zstd, makeFlags:: ['-C', 'programs'], target:: target },
 };
 {
