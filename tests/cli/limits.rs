@@ -20,6 +20,8 @@ const CONSTANTS: &str = "
     node/access/src/lib OWN_VALUE_BYTES_MAX
 
     node/src/machine/votes/producers FILE_BYTES_MAX
+    cli/src/commands/why/verdicts DOWNLOAD_BYTES_MAX
+    cli/src/commands/audit/diff DOWNLOAD_BYTES_MAX
     node/src/release/file FILE_BYTES_MAX
     node/src/release/file EVIDENCE_BYTES_MAX
     cli/src/commands/store/transfer IMPORT_BYTES_MAX
