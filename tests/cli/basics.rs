@@ -792,6 +792,17 @@ fn nar_commands_create_no_store() {
 }
 
 #[test]
+fn archive_in_the_store_is_restored_by_its_hash() {
+    let sandbox = sandbox("a: 1");
+    sandbox.write("tree/a", "hello");
+    sandbox.script("assize nar dump tree | assize store import -");
+
+    let hash = sandbox.ok(["nar", "hash", "tree"]);
+    sandbox.ok(["nar", "restore", hash.trim(), "again"]);
+    assert_eq!(sandbox.script("cat again/a"), "hello");
+}
+
+#[test]
 fn manual_pages_and_descriptions_are_printed() {
     let sandbox = sandbox("a: write('a', 'x')");
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
