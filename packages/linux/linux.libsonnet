@@ -104,4 +104,33 @@ function(assize, packages)
       phases: assize.source('phases.sh'),
       finishPhase: '',
     },
+
+    // The changes to `assize.rust` for one plan.
+    rust(rust, plan):: {
+      // Build scripts may run rustc for either target.
+      std:: unix.merge('rust-std', [rust.std, rust.nativeLibraries[plan.target]]),
+      toolchain+:: { clang: llvm.clang },
+      commonObjects:: [],
+      // Scripts need `/dev/null`.
+      abi:: 'wasi-p1/2',
+      programPath(name):: 'bin/' + name,
+      executable:: ['bin/*'],
+
+      scriptInputs:: linux.commands(plan.target),
+      scriptSettings:: unix.words('PATH=/in/cc/bin:/bin TARGET_AR=ar TARGET_CC=cc TARGET_CXX=c++ TARGET_RANLIB=ranlib'),
+
+      // The official rustc gives LLVM these settings.
+      local generator = unix.words('-fPIE -ffunction-sections -fdata-sections -ffp-contract=off -mllvm=-trap-unreachable'),
+      compile(flags, object, optLevel, before=[])::
+        local steps = super.compile(flags, object, optLevel, before);
+        [steps[0], steps[1] { args+: ['--target=' + plan.target] + generator + if plan.lto then ['-flto'] else [] }],
+
+      local level = std.get({ s: '2', z: '2' }, plan.optLevel, plan.optLevel),
+      link(flags, to):: linux.link(
+        ['/build/crate.o', '@/build/crate.link'] + ['-Wl,' + flag for flag in flags + ['--lto-O' + level, '-mllvm=-trap-unreachable']] +
+        // A build script may also name the `libraries` of an override.
+        ['-L%s/lib' % std.split(flag, '/lib/')[0] for flag in flags if std.endsWith(flag, '.a')] + ['-o', to]
+      ),
+      finish(path):: { inputs: linux.commands(plan.target), steps: [] },
+    },
   }

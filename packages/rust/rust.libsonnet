@@ -45,6 +45,10 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
       'wasm32-unknown-unknown': tools.unpack({ name: 'rust-std-unknown', archive: pinned('rust-std-unknown-1.95.0.tar') }),
       'wasm32v1-none': tools.unpack({ name: 'rust-std-v1', archive: pinned('rust-std-v1-1.95.0.tar') }),
     },
+    nativeLibraries:: std.mapWithKey(function(_, machine) tools.unpack({
+      name: 'rust-std-' + machine.processor,
+      archive: pinned('%s-1.95.0.tar' % self.name),
+    }), import '../linux/targets.libsonnet'),
     targets+:: { 'wasm32-wasip2': wasip2.rust(rust.stdWasip2), 'wasm32-unknown-unknown': {}, 'wasm32v1-none': {} },
     version:: '1.95.0',
 

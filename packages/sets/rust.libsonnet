@@ -9,8 +9,12 @@ local assize = import 'assize.libsonnet';
          (import '../rust/macros.libsonnet')(assize, packages) + (import '../rust/bitcode.libsonnet')(assize, packages) +
          (import '../rust/modules.libsonnet')(assize, packages) + (import '../rust/npm.libsonnet')(assize, packages) + {
     rules:: 3,
+    targets+:: { [target]: {} for target in packages.linux.targets },
     compilerFor(plan, args)::
-      (import '../rust/link.libsonnet')(assize, packages, self)(plan, packages.wasm.features(std.get(args, 'instructions'))),
+      local isNative = std.member(packages.linux.targets, plan.target);
+      assert !isNative || !plan.modules : 'rust: a module is WebAssembly; for the target `%s`, use `rust.program`' % plan.target;
+      if isNative then self + packages.linux.rust(self, plan)
+      else (import '../rust/link.libsonnet')(assize, packages, self)(plan, packages.wasm.features(std.get(args, 'instructions'))),
 
     // The names of the crates whose code or macros go into a package. `assize init` finds the host by them.
     compiledCrates(args)::

@@ -39,13 +39,13 @@ impl Config {
     /// Returns the first of our platforms in `build.target`.
     pub(crate) fn target(&self) -> Option<Platform> {
         let triples = self.layers.iter().rev().find_map(|layer| layer.file.build.target.get())?;
-        triples.to_vec().iter().find_map(|triple| Platform::from_triple(triple))
+        triples.to_vec().iter().find_map(|triple| Platform::from_configured(triple))
     }
 
     /// Returns the first of our platforms that has a table `[target.TRIPLE]`.
     pub(crate) fn mentioned_target(&self) -> Option<Platform> {
         let mut tables = self.layers.iter().rev().flat_map(|layer| layer.file.conditional.iter());
-        tables.find_map(|(condition, _)| Platform::from_triple(condition))
+        tables.find_map(|(condition, _)| Platform::from_configured(condition))
     }
 
     /// Returns a platform with the flags `first`, and with its `rustflags`.

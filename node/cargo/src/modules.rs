@@ -45,7 +45,7 @@ impl Module {
         let installed_target =
             in_ancestors(&manifest.directory, &TOOLCHAIN_FILES).find_map(|path| {
                 let triples = workspace.outline.toolchain(&path).targets;
-                triples.iter().find_map(|triple| Platform::from_triple(triple))
+                triples.iter().find_map(|triple| Platform::from_configured(triple))
             });
         let dependencies = manifest
             .dependencies

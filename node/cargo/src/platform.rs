@@ -20,21 +20,20 @@ pub enum Platform {
     Unknown,
     #[serde(rename = "wasm32v1-none")]
     V1None,
+    #[serde(rename = "x86_64-unknown-linux-musl")]
+    X86_64Linux,
+    #[serde(rename = "aarch64-unknown-linux-musl")]
+    Aarch64Linux,
 }
 
-/// The common output of `rustc --print cfg`. Several values are separated by commas.
-const SETTINGS: [(&str, &str); 8] = [
-    ("panic", "abort"),
-    ("target_abi", ""),
-    ("target_arch", "wasm32"),
-    ("target_endian", "little"),
-    ("target_family", "wasm"),
-    ("target_has_atomic", "16,32,64,8,ptr"),
-    ("target_pointer_width", "32"),
-    ("target_vendor", "unknown"),
-];
+// The output of `rustc --print cfg`. Several values are separated by commas.
+const COMMON_SETTINGS: &str = "target_abi= target_endian=little target_vendor=unknown";
+const WASM_SETTINGS: &str = "panic=abort target_arch=wasm32 target_family=wasm \
+    target_has_atomic=16,32,64,8,ptr target_pointer_width=32";
+const LINUX_SETTINGS: &str =
+    "panic=unwind target_env=musl target_family=unix target_os=linux target_pointer_width=64 unix";
 
-/// The features of the processor `generic`.
+/// The features of WebAssembly's processor `generic`.
 const GENERIC_FEATURES: &str =
     "bulk-memory,multivalue,mutable-globals,nontrapping-fptoint,reference-types,sign-ext";
 
@@ -48,12 +47,46 @@ impl Platform {
         serde_json::from_value(triple.into()).ok()
     }
 
+    /// Returns the platform that Cargo's files choose. Only a build file can choose a native one,
+    /// because projects that name it for Cargo must keep their WebAssembly.
+    pub(crate) fn from_configured(triple: &str) -> Option<Self> {
+        Self::from_triple(triple).filter(|platform| !platform.is_native())
+    }
+
     pub(crate) fn triple(self) -> String {
         serde_json::json!(self).as_str().unwrap_or_default().into()
     }
 
     pub(crate) fn has_wasi(self) -> bool {
         matches!(self, Self::Wasip1 | Self::Wasip2)
+    }
+
+    pub(crate) fn is_native(self) -> bool {
+        matches!(self, Self::X86_64Linux | Self::Aarch64Linux)
+    }
+
+    /// Returns the conditions that hold, apart from the features of the processor.
+    fn cfg(self) -> Vec<String> {
+        let family = if self.is_native() { LINUX_SETTINGS } else { WASM_SETTINGS };
+        let own = match self {
+            Self::Wasip1 => "target_os=wasi target_env=p1",
+            Self::Wasip2 => "target_os=wasi target_env=p2",
+            Self::Unknown => "target_os=unknown target_env=",
+            Self::V1None => "target_os=none target_env=",
+            Self::X86_64Linux => "target_arch=x86_64 target_has_atomic=16,32,64,8,ptr",
+            Self::Aarch64Linux => "target_arch=aarch64 target_has_atomic=128,16,32,64,8,ptr",
+        };
+
+        let mut cfg = Vec::new();
+        for setting in [COMMON_SETTINGS, family, own].into_iter().flat_map(str::split_whitespace) {
+            match setting.split_once('=') {
+                Some((name, values)) => {
+                    cfg.extend(values.split(',').map(|value| format!("{name}={value:?}")));
+                }
+                None => cfg.push(setting.into()),
+            }
+        }
+        cfg
     }
 }
 
@@ -69,17 +102,8 @@ pub(crate) struct Destination {
 impl Destination {
     pub(crate) fn new(platform: Platform, flags: Flags) -> Self {
         let features = processor_features(platform, &flags);
-        let (os, environment) = match platform {
-            Platform::Wasip1 => ("wasi", "p1"),
-            Platform::Wasip2 => ("wasi", "p2"),
-            Platform::Unknown => ("unknown", ""),
-            Platform::V1None => ("none", ""),
-        };
-        let settings = SETTINGS.into_iter().chain([("target_os", os), ("target_env", environment)]);
-        let pairs = settings
-            .flat_map(|(name, values)| values.split(',').map(move |value| (name, value)))
-            .chain(features.iter().map(|feature| ("target_feature", feature.as_str())));
-        let cfg = pairs.flat_map(|(name, value)| format!("{name}={value:?}").parse());
+        let of_features = features.iter().map(|feature| format!("target_feature={feature:?}"));
+        let cfg = platform.cfg().into_iter().chain(of_features).flat_map(|text| text.parse());
         let cfg = cfg.chain(flags.values("--cfg").flat_map(str::parse)).collect();
         Self { platform, flags, features, cfg }
     }
@@ -110,9 +134,11 @@ fn processor_features(platform: Platform, flags: &Flags) -> BTreeSet<String> {
         Platform::Wasip1 | Platform::Wasip2 => ("generic", "+crt-static"),
         Platform::Unknown => ("generic", ""),
         Platform::V1None => ("mvp", "+mutable-globals"),
+        Platform::X86_64Linux => ("x86-64", "+crt-static,+fxsr,+sse,+sse2"),
+        Platform::Aarch64Linux => ("generic", "+crt-static,+neon"),
     };
     let mut features = BTreeSet::new();
-    if flags.codegen("target-cpu").last().unwrap_or(processor) != "mvp" {
+    if !platform.is_native() && flags.codegen("target-cpu").last().unwrap_or(processor) != "mvp" {
         features.extend(GENERIC_FEATURES.split(',').map(String::from));
     }
     let lists = [platform_changes].into_iter().chain(flags.codegen("target-feature"));

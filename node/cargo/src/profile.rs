@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::{
-    Error, Locked, Result,
+    Error, Locked, Platform, Result,
     config::Config,
     flags::Flags,
     lock::Lock,
@@ -139,6 +139,11 @@ impl<'w> Profiles<'w> {
         !matches!(lto.as_str(), Setting::UNSET | "false" | "off" | "no" | "n")
     }
 
+    /// Returns `true` if panics abort. Cargo allows this setting only for a whole profile.
+    pub(crate) fn aborts(&self) -> bool {
+        Profile::from_layers(self.tables().map(ProfileTable::json)).panic.as_str() == "abort"
+    }
+
     fn package_overrides(&self) -> impl Iterator<Item = (&str, &Settings)> {
         self.tables().flat_map(|table| table.package_overrides())
     }
@@ -163,7 +168,7 @@ impl<'w> Profiles<'w> {
     }
 
     /// Returns a warning for each setting that is not followed.
-    pub(crate) fn ignored(&self, lock: &Lock) -> Vec<String> {
+    pub(crate) fn ignored(&self, lock: &Lock, platform: Platform) -> Vec<String> {
         let mut warnings = Vec::new();
         for (spec, _) in self.package_overrides().filter(|(spec, _)| *spec != "*") {
             let is_followed = |package: &Locked| {
@@ -186,7 +191,8 @@ impl<'w> Profiles<'w> {
                 | ("codegen-units", "1")
                 | (_, "false" | "off") => continue,
                 _ if FLAGS.iter().any(|(followed, _)| *followed == key) => continue,
-                ("panic", _) => "; a panic in WebAssembly always aborts",
+                ("panic", "unwind") if platform.is_native() => continue,
+                ("panic", _) if !platform.is_native() => "; a panic in WebAssembly always aborts",
                 ("codegen-units", _) => "; each crate is one unit",
                 _ => "",
             };

@@ -139,7 +139,7 @@ pub fn plan(
     if follows_config {
         add_named_files(outline, &graph, &choices.variables, &mut plan);
         add_variables(outline, &graph, &mut plan);
-        warnings.extend(profiles.ignored(&graph.lock));
+        warnings.extend(profiles.ignored(&graph.lock, target));
         warnings.extend(ignored::in_manifest(&workspace.root));
         warnings.extend(ignored::in_config(&config, &graph.target, is_exact));
         for package in &selected {

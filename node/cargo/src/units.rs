@@ -99,7 +99,9 @@ impl Planner<'_> {
         let target =
             (*platform != Platform::HOST).then(|| format!("--target={}", platform.triple()));
         let lto = (self.choices.lto && kind == Kind::Program && !is_host).then(|| "-Clto".into());
-        target.into_iter().chain(lto).chain(flags.words.clone()).collect()
+        let panic =
+            (platform.is_native() && self.profiles.aborts()).then(|| "-Cpanic=abort".into());
+        target.into_iter().chain(lto).chain(panic).chain(flags.words.clone()).collect()
     }
 
     /// Returns the position of a unit, and plans the unit if it is new.

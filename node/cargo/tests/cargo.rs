@@ -130,6 +130,9 @@ fn units_equal_those_of_cargo() {
         "build --release -p cli",
         json!({ "packages": ["cli"], "target": "wasm32-wasip2" }),
     );
+    for target in ["aarch64-unknown-linux-musl", "x86_64-unknown-linux-musl"] {
+        compare("", "build --release -p cli", json!({ "packages": ["cli"], "target": target }));
+    }
     compare("packages/stage0", "build --release", json!({}));
     compare("", "build --release -p cli", json!({ "packages": ["cli"] }));
     compare(
@@ -137,6 +140,62 @@ fn units_equal_those_of_cargo() {
         "test --tests -p trust",
         json!({ "packages": ["trust"], "tests": true, "profile": "test" }),
     );
+}
+
+/// Plans a program with a build script.
+fn plan_program(target: Option<&str>, config: &str) -> Planned {
+    let files = json!({
+        ".cargo/config.toml": config,
+        "Cargo.toml": "[package]\nname = 'a'",
+        "Cargo.lock": "[[package]]\nname = 'a'\nversion = '0.0.0'",
+        "build.rs": "",
+        "src/main.rs": "",
+    });
+    let request = serde_json::from_value(json!({ "target": target, "rules": 3 })).unwrap();
+    project::plan(&serde_json::from_value(files).unwrap(), &request, &mut |_| None).unwrap()
+}
+
+#[test]
+fn build_script_sees_the_conditions_of_rustc() {
+    for target in ["aarch64-unknown-linux-musl", "wasm32-wasip1", "x86_64-unknown-linux-musl"] {
+        let rustc = Command::new("rustc").args(["-O", "--print=cfg", "--target", target]).output();
+        let printed = String::from_utf8(rustc.unwrap().stdout).unwrap().replace('"', "");
+        let expected = printed.lines().map(|line| line.trim_end_matches('=').to_owned());
+
+        let mut found = BTreeSet::new();
+        for setting in plan_program(Some(target), "").plan.units.pop().unwrap().script_settings {
+            let Some(condition) = setting.strip_prefix("CARGO_CFG_") else { continue };
+            let (name, values) = condition.split_once('=').unwrap();
+            for value in values.split(',').filter(|_| name != "FEATURE") {
+                found.insert(format!("{name}={value}").trim_end_matches('=').to_lowercase());
+            }
+        }
+        assert_eq!(found, expected.collect(), "{target}");
+    }
+}
+
+#[test]
+fn only_native_programs_follow_the_profile_for_panics() {
+    let native = Some("x86_64-unknown-linux-musl");
+    for (target, strategy, expected, warnings) in [
+        (native, "abort", [false, true], 0),
+        (native, "unwind", [false, false], 0),
+        (None, "abort", [false, false], 0),
+        (None, "unwind", [false, false], 1),
+    ] {
+        let planned = plan_program(target, &format!("profile.release.panic = '{strategy}'"));
+        let aborts =
+            planned.plan.units.iter().map(|unit| unit.flags.contains(&"-Cpanic=abort".into()));
+        assert_eq!(Vec::from_iter(aborts), expected);
+        assert_eq!(planned.warnings.len(), warnings);
+    }
+}
+
+#[test]
+fn native_target_in_cargo_configuration_keeps_webassembly() {
+    let planned = plan_program(None, "build.target = 'x86_64-unknown-linux-musl'");
+    assert_eq!(planned.target, cargo_plan::Platform::Wasip1);
+    assert!(planned.warnings.first().unwrap().contains("is ignored"));
 }
 
 fn plan(manifest: &str, lock: &str, options: &Options) -> Result<Vec<Kind>, String> {

@@ -473,6 +473,11 @@ local rust = {
   scriptSettings:: [],
   // Changes the source of a package that is not in the workspace.
   adapted(package, src):: src,
+  // A newer abi would invalidate the votes for every crate.
+  abi:: 'wasi-p1/1',
+  // The path of a program in its output, and the patterns for programs that are no modules.
+  programPath(name):: 'bin/%s.wasm' % name,
+  executable:: [],
   // The attributes of a workspace without programs.
   workspaceModules(args):: {},
 
@@ -559,7 +564,7 @@ local rust = {
     local stem = '/out/lib' + unit.id;
     local isLinked = unit.kind != 'library';
     local crates = { [u.id]: if isLinked then u.builds.whole else u.builds.metadata for u in needs };
-    local program = if unit.kind == 'program' then 'bin/%s.wasm' % unit.name;
+    local program = if unit.kind == 'program' then unit.compiler.programPath(unit.name);
     local libraries = [l for u in [unit] + needs if isLinked && u.kind != 'script' for l in u.override.libraries];
     local compiler = if unit.isHost then this else unit.compiler;
     local objects = if isLinked && !unit.isHost then compiler.commonObjects else [];
@@ -567,8 +572,8 @@ local rust = {
     {
       name: if program != null then unit.name else '%(name)s-%(version)s' % unit.from +
         get({ script: '-script', test: '-test-' + unit.name }, unit.kind, if unit.isHost then '-host' else ''),
-      // A newer abi would invalidate the votes for every crate.
-      abi: 'wasi-p1/1',
+      abi: compiler.abi,
+      executable: compiler.executable,
       version: unit.from.version,
       description: unit.env.CARGO_PKG_DESCRIPTION,
       mainProgram: program,
@@ -619,7 +624,7 @@ local rust = {
     };
     local step(n, ir) = recipe.steps[n] { args: [std.strReplace(it, '/build/crate.ll', ir) for it in super.args] };
     local front = part('-ir', recipe { outputs: ['out', 'ir'], steps: [step(0, '/out-ir/crate.ll')] });
-    local back = part('-object', { inputs: { clang: this.cc.clang, ir: front.ir }, steps: [step(1, '/in/ir/crate.ll')] });
+    local back = part('-object', { inputs: { clang: recipe.inputs.clang, ir: front.ir }, steps: [step(1, '/in/ir/crate.ll')] });
     if this.keepIR && unit.kind == 'library' then {
       metadata: front.out,
       whole: part('', {
@@ -630,6 +635,8 @@ local rust = {
 
   // The units that Cargo would be asked for, each with its derivation and those that it needs.
   local roots(at, args, tests=false) =
+    assert get(args, 'target', null) == null || std.member(std.objectFields(this.targets), args.target) :
+           'rust: there is no compiler for the target `%s`; choose one of %s' % [args.target, std.join(', ', std.objectFields(this.targets))];
     local request = only(args, options + ['modules', 'rustflags']) { tests: tests, rules: this.rules, version: this.version };
     local planned = native.cargo(args.src, request, function(it, vendored) fetched(at, args, it, vendored), this.rustc);
     local compiler = this.compilerFor(planned.plan, args);
@@ -685,7 +692,8 @@ local rust = {
     );
     // Without WASI, a program beside a module is usually a tool for the developer's machine.
     local modules =
-      if all == [] || std.length(programs) > 0 && std.member(all[0].plan.target, 'wasi') then {}
+      if all == [] || !std.startsWith(all[0].plan.target, 'wasm') then {}
+      else if std.length(programs) > 0 && std.member(all[0].plan.target, 'wasi') then {}
       else this.workspaceModules(args { target: all[0].plan.target });
     // Builds cannot run components.
     local tests = roots(at, args { target: 'wasm32-wasip1' }, tests=true);
@@ -702,7 +710,7 @@ local rust = {
     local found = get(programs, args.name, error 'rust: no program `%s` among %s' % [args.name, std.objectFields(programs)]);
     native.derivationAt(
       at,
-      { [field]: found[field] for field in ['abi', 'version', 'mainProgram', 'env', 'inputs', 'steps'] } +
+      { [field]: found[field] for field in ['abi', 'executable', 'version', 'mainProgram', 'env', 'inputs', 'steps'] } +
       only(args, ['name', 'description', 'version', 'limits', 'access'])
     )),
 };

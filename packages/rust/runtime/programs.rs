@@ -5,6 +5,12 @@ use std::{env, ffi::OsString, path::Path};
 /// The module that contains all tools of LLVM. Its first argument selects one.
 const LLVM: &str = "/in/clang/llvm.core.wasm";
 
+/// The shell, which only builds for a native target have.
+const SHELL: &str = "/in/shell/busybox.wasm";
+
+/// The directories of the commands that such a build has: compilers, make and the shell's own.
+const COMMANDS: [&str; 2] = ["/in/cc/bin", "/in/shell/bin"];
+
 pub(super) enum Program {
     /// The path of a module, and its arguments.
     Module(Vec<OsString>),
@@ -17,6 +23,9 @@ pub(super) fn find(line: &[OsString], directory: &Path) -> Option<Program> {
     let (program, args) = line.split_first()?;
     let start = match Path::new(program).file_stem()?.to_str()?.trim_start_matches("llvm-") {
         "rustc" => vec![env::var_os("RUSTC").unwrap_or("/in/rustc".into())],
+        _ if is_shell_command(Path::new(program), directory) => {
+            return Some(Program::Module(in_shell(line, directory)));
+        }
         "cc" | "gcc" | "clang" => clang("gcc", args, directory),
         "c++" | "g++" | "clang++" => clang("g++", args, directory),
         tool @ ("ar" | "ranlib") => vec![LLVM.into(), tool.into()],
@@ -28,6 +37,23 @@ pub(super) fn find(line: &[OsString], directory: &Path) -> Option<Program> {
         _ => return None,
     };
     Some(Program::Module([&start, args].concat()))
+}
+
+fn is_shell_command(program: &Path, directory: &Path) -> bool {
+    if !Path::new(SHELL).exists() {
+        return false;
+    }
+
+    let name = program.strip_prefix("/bin").or(program.strip_prefix("/usr/bin")).unwrap_or(program);
+    if name.components().count() > 1 {
+        return directory.join(program).exists();
+    }
+    COMMANDS.iter().any(|commands| Path::new(commands).join(name).exists())
+}
+
+fn in_shell(line: &[OsString], directory: &Path) -> Vec<OsString> {
+    let start = [SHELL, "sh", "-c", r#"cd "$0" && exec "$@""#].map(OsString::from);
+    [&start[..], &[directory.into()], line].concat()
 }
 
 fn clang(mode: &str, args: &[OsString], directory: &Path) -> Vec<OsString> {

@@ -2,7 +2,7 @@
 
 usage: python3 -B tests/packages/native [CLASS]...
 
-`assize` must be on the PATH. `.ci/prove llvm/native` makes the compiler first.
+`assize` must be on the PATH. `.ci/prove llvm/native` makes the compilers first.
 """
 
 import json
@@ -17,7 +17,22 @@ sys.path.append(str(ROOT / "tests/network/lab"))
 from audits import lie  # noqa: E402
 
 GUIDE = (ROOT / "docs/packaging/native.md").read_text()
-(BUILD_FILE,) = re.findall(r"```jsonnet\n(.*?)```", GUIDE, re.S)
+RUST_FILE, C_FILE = re.findall(r"```jsonnet\n(.*?)```", GUIDE, re.S)
+
+FEATURES = """\
+before main 7
+threads 4000
+assembly 22 42
+checksum e3069283
+C Pair(1.5, 1099511627777)
+C++ [7, -1]
+wide 18446744073709551617
+child exit status: 3
+socket
+dropped
+caught true
+backtrace true
+"""
 
 
 class Project(WithPeople):
@@ -42,6 +57,33 @@ class Project(WithPeople):
                 self.build(expression, processor)
                 self.assertEqual(self.alice.shell(start(processor, f"../dist/bin/{program}")), expected)
                 self.assertNotIn("INTERP", self.alice.shell(f"readelf --segments ../dist/bin/{program}"))
+
+
+class Rust(Project):
+    def setUp(self):
+        super().setUp()
+        self.alice.check_out("features")
+
+    def workspace(self, profile):
+        return f"packages.rust.workspace({{ src: assize.source('.'), target: target, profile: '{profile}' }})"
+
+    def test_threads_unwinding_assembly_and_c_work(self):
+        for profile in ["dev", "release"]:
+            self.assert_prints(self.workspace(profile), "features", FEATURES)
+        self.assertIn("0123456789abcdef", self.alice.shell("readelf --notes ../dist/bin/features"))
+
+    def test_profile_can_abort_strip_and_optimize_across_crates(self):
+        self.build(self.workspace("small"))
+        said = self.alice.shell("../dist/bin/features || echo $?")
+        self.assertEqual(said, FEATURES.split("dropped")[0] + "134\n")
+        self.assertNotIn(".symtab", self.alice.shell("readelf --sections ../dist/bin/features"))
+
+    def test_script_that_starts_native_code_is_explained(self):
+        self.alice.write("build.rs", """fn main() {
+            let script = "cd $OUT_DIR && echo 'int main() {}' >probe.c && cc probe.c && ./a.out";
+            assert!(std::process::Command::new("sh").args(["-c", script]).status().unwrap().success());
+        }""")
+        self.assertIn("cannot start a native program", self.build(self.workspace("dev"), code=100))
 
 
 class Plans(Project):
@@ -80,6 +122,7 @@ class Plans(Project):
         for package, message in [
             (C.PACKAGE + "{ target:: 'x86_64-pc-windows-gnu' }", "choose one of wasm32-wasip1, aarch64-"),
             ("(packages.cc { target:: 'arm-linux' }).object({ name: 'a', src: src, file: 'main.c' })", "no compiler"),
+            ("packages.rust.workspace({ src: src, target: 'x86_64-unknown-linux-gnu' })", "choose one of aarch64-"),
             (C.PACKAGE + "{ buildSystem:: 'meson' }", "Meson cannot build for a native target"),
             (C.PACKAGE + "{ dependencies:: [packages.zlib] }", "the recipe of `zlib` is only for WebAssembly"),
         ]:
@@ -101,8 +144,9 @@ class C(Project):
     def test_linker_replaces_an_existing_file(self):
         self.assert_prints(self.PACKAGE + "{ buildPhase:: 'make && make -B' }", "threads", "2.5 8\n")
 
-    def test_program_is_neither_run_nor_installed(self):
-        self.build(self.PACKAGE)
+    def test_example_of_the_guide_builds_but_is_not_run(self):
+        self.alice.write("build.jsonnet", C_FILE)
+        self.assertEqual(self.alice.shell("assize build -o ../dist >&2 && ../dist/bin/greet"), "2.5 8\n")
         for command in ["run -f . .", "install -f . ."]:
             self.assertIn("runs only WebAssembly", self.alice.shell(f"! assize {command} 2>&1"))
 
@@ -110,6 +154,17 @@ class C(Project):
         program = """local cc = packages.cc { target:: target };
             cc.program({ name: 'threads', objects: cc.units({ name: 'threads', src: src, files: ['*.c'] }) })"""
         self.assert_prints(program, "threads", "2.5 8\n")
+
+    def test_cpp_has_threads_and_exceptions(self):
+        self.alice.write("throw.cpp", """
+            #include <future>
+            #include <iostream>
+            int main() {
+              try { std::async(std::launch::async, [] { throw 7; }).get(); }
+              catch (int number) { std::cout << number; }
+            }""")
+        self.alice.write("Makefile", "threads:\n\t$(CXX) -o $@ throw.cpp\n")
+        self.assert_prints(self.PACKAGE, "threads", "7")
 
     def test_dependency_gets_the_same_target(self):
         main = 'int main() { printf("%lx", crc32(0, "a", 1)); }'
@@ -142,12 +197,10 @@ class CMake(Project):
 
 class Guide(WithPeople):
     def test_project_becomes_a_reproduced_release(self):
-        # Bob can get the compiler only from the group.
+        # Bob can get the compilers only from the group.
         alice, bob, carol = self.newcomer("alice", release_address()), self.newcomer("bob"), self.newcomer("carol")
-        alice.write("greet.c", '#include <stdio.h>\nint main() { puts("Hello, world!"); }')
-        alice.write("Makefile", "greet: greet.c\n")
-        alice.shell("git init -q && assize init")
-        alice.write("build.jsonnet", BUILD_FILE)
+        alice.shell("cargo init --name greet && cargo generate-lockfile && assize init")
+        alice.write("build.jsonnet", RUST_FILE)
         alice.shell("git add . && git -c user.name=a -c user.email=a@example.org commit -qm first")
 
         ticket = alice.start_node()
@@ -203,6 +256,20 @@ class RealPrograms(WithPeople):
         action = json.loads(self.members[0].shell(f"assize --json show x86_64.{name}"))["data"]["action"]
         lie(mallory, action, self.carol, (self.top / "false.nar").stat().st_size, nar)
         self.assertIn(f"function {function}\n", self.carol.shell(f"assize audit diff x86_64.{name}"))
+
+    def test_ripgrep(self):
+        self.download("rg")
+
+        # Its tests start the `rg` in the directory above their own executable.
+        cargo = f"cd ../source && cargo test --locked --test integration --target-dir '{KEPT}/native/target' --no-run"
+        tests = self.carol.shell(f"{cargo} 2>&1").rsplit("(", 1)[1].strip(")\n")
+        said = self.carol.shell(f"cd .. && install -D '{tests}' suite/deps/run && cp x86_64/bin/rg suite && suite/deps/run")
+        self.assertRegex(said, r"test result: ok. \d{3} passed; 0 failed")
+        print(said.strip().splitlines()[-1])
+
+        found = self.carol.shell(start("aarch64", "../aarch64/bin/rg -j4 -n 'fn [a-z_]+' ../source/crates | sort"))
+        self.assertEqual(found, self.carol.shell("grep -rnE 'fn [a-z_]+' ../source/crates | sort"))
+        self.assert_lie_is_located("rg", "_RNvC.*_2rg4main", "rg::main")
 
     def test_zstd(self):
         self.download("zstd")

@@ -30,9 +30,10 @@ def compress(source, files):
 
 @functools.cache
 def release_address():
-    """Serves the files of `.ci/prove llvm/compiler` as a release does."""
+    """Serves the files of `.ci/prove llvm/compiler rust/compiler` as a release does."""
     files = KEPT / "native/release"
     compress(KEPT / "llvm", files)
+    compress(KEPT / "rust", files)
     subprocess.run("sha256sum -- *.gz >SHA256SUMS", shell=True, cwd=files, check=True)
 
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=files))

@@ -43,6 +43,7 @@ pub(crate) struct Profile {
     pub(crate) overflow_checks: Setting,
     pub(crate) strip: Setting,
     pub(crate) lto: Setting,
+    pub(crate) panic: Setting,
 }
 
 /// A value as rustc gets it. `1` and `"1"` are the same, and only rustc refuses an invalid one.

@@ -1,6 +1,6 @@
 //! A code generator that lets `rustc_codegen_llvm` build IR, and then writes that IR as text.
 //!
-//! `--emit=llvm-ir=NAME.ll` also writes `NAME.link`, with the arguments for wasm-ld.
+//! `--emit=llvm-ir=NAME.ll` also writes `NAME.link`, with the arguments for the linker.
 
 use std::{
     any::Any,

@@ -1,4 +1,5 @@
-//! The arguments for wasm-ld that only the compiler knows: dependencies, C libraries and exports.
+//! The arguments of a link that only the compiler knows: dependencies, C libraries and exports. As
+//! with the official rustc, they are for wasm-ld, or for `cc` if the target is native.
 //!
 //! The object file of a library, and the C libraries that it names, are next to its metadata.
 
@@ -23,13 +24,17 @@ use rustc_span::sym;
 /// Returns the arguments for a crate that is linked.
 pub(crate) fn arguments(tcx: TyCtxt<'_>, info: &CrateInfo) -> Vec<String> {
     let sess = tcx.sess;
-    let is_module =
-        info.crate_types.contains(&CrateType::Cdylib) || !sess.target.llvm_target.contains("wasi");
+    let is_native = !sess.target.is_like_wasm;
+    let is_module = !is_native
+        && (info.crate_types.contains(&CrateType::Cdylib)
+            || !sess.target.llvm_target.contains("wasi"));
     let has_lto = matches!(sess.lto(), Lto::Fat | Lto::Thin);
     let mut arguments = Vec::new();
     let mut libraries = Vec::new();
     // The standard library depends on both panic runtimes.
-    for number in info.used_crates.iter().filter(|it| info.crate_name[*it] != sym::panic_unwind) {
+    let unwinds = is_native && sess.panic_strategy().unwinds();
+    let unused = if unwinds { sym::panic_abort } else { sym::panic_unwind };
+    for number in info.used_crates.iter().filter(|number| info.crate_name[*number] != unused) {
         let metadata = info.used_crate_source[number].paths().next().expect("a crate has a file");
         let archive = metadata.with_extension("rlib");
         let object = text(&metadata.with_extension("o"));
@@ -59,14 +64,18 @@ pub(crate) fn arguments(tcx: TyCtxt<'_>, info: &CrateInfo) -> Vec<String> {
             libraries.insert(0, (library, path));
         }
     }
+    let for_linker = if is_native { "-Wl," } else { "" };
     for (library, path) in libraries {
         match (library.kind, path) {
             (NativeLibKind::WasmImportModule, _) => {}
-            (NativeLibKind::Static { whole_archive: Some(true), .. }, Some(path)) => arguments
-                .extend(["--whole-archive".into(), text(&path), "--no-whole-archive".into()]),
+            (NativeLibKind::Static { whole_archive: Some(true), .. }, Some(path)) => {
+                arguments.push(format!("{for_linker}--whole-archive"));
+                arguments.push(text(&path));
+                arguments.push(format!("{for_linker}--no-whole-archive"));
+            }
             (_, Some(path)) => arguments.push(text(&path)),
-            // The functions of a missing library would otherwise become imports.
-            _ if is_module && library.cfg.is_none() => {
+            // The sysroot may have the library. In a module, its functions would become imports.
+            _ if (is_module || is_native) && library.cfg.is_none() => {
                 arguments.push(format!("-l{}", library.name));
             }
             _ => {}
@@ -99,7 +108,7 @@ pub(crate) fn bundle_libraries(tcx: TyCtxt<'_>, info: &CrateInfo) -> io::Result<
     Ok(())
 }
 
-/// Searches the directories of `-L`. The caller of wasm-ld chooses the C library.
+/// Searches the directories of `-L`. The caller of the linker chooses the C library.
 fn find(sess: &Session, library: &NativeLib) -> Option<PathBuf> {
     let name = library.name.as_str();
     try_find_native_static_library(sess, name, library.verbatim).filter(|_| name != "c")

@@ -81,7 +81,7 @@ fn run(script: &String, variables: &Variables) -> io::Result<String> {
     Err(io::Error::other(match fs::read_to_string(MISSING_PROGRAM) {
         Ok(program) => format!(
             "the build script of `{package}` exited with code {code}\n\
-             note: it has tried to start `{program}`, but can run only rustc, clang and ar\n\
+             note: it has tried to start `{program}`, which a build does not have\n\
              help: if it builds a library, use `cc.library`, and replace the script:\n      \
              overrides: {{ '{package}': {{ script: false, libraries: [LIBRARY] }} }}"
         ),

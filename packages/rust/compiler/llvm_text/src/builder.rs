@@ -3,6 +3,7 @@
 use crate::{
     constant::{fold, integer, literal, signed},
     ffi::{Array, Bool, Text, Unused},
+    global,
     instruction::{Instruction, ORDERINGS, details, set_flags},
     metadata::Metadata,
     types::{Shape, Type},
@@ -34,15 +35,18 @@ fn has_opcode(value: Value, opcodes: &[&str]) -> bool {
 fn with_ordering(value: Value, single_thread: Bool, orderings: &[usize]) -> Value {
     let scope = single_thread.get().then_some("syncscope(\"singlethread\")");
     let words = scope.into_iter().chain(orderings.iter().map(|number| ORDERINGS[*number]));
-    details(value).ordering.replace(words.flat_map(|word| [" ", word]).collect());
+    details(value).suffix.replace(words.flat_map(|word| [" ", word]).collect());
     value
 }
 
 impl Builder {
     /// Creates a builder that appends to a block, but before its terminator.
     pub(crate) fn before_terminator(block: Value) -> Self {
-        let terminators =
-            ["ret", "br", "switch", "unreachable", "invoke", "cleanupret", "catchret"];
+        #[rustfmt::skip]
+        let terminators = [
+            "ret", "br", "switch", "unreachable", "invoke", "callbr", "resume", "cleanupret",
+            "catchret",
+        ];
         let instructions = block.block().instructions.borrow();
         let last = instructions.back().filter(|last| has_opcode(last, &terminators));
         Self { block: Some(block), position: last.map(|_| instructions.len() - 1), location: None }
@@ -172,7 +176,8 @@ api! {
     }
 
     fn LLVMRustPositionBuilderAtStart(builder: &mut Builder, block: Value) {
-        let must_lead = |it: &&Value| has_opcode(it, &["phi", "cleanuppad", "catchpad"]);
+        let must_lead =
+            |value: &&Value| has_opcode(value, &["phi", "landingpad", "cleanuppad", "catchpad"]);
         builder.block = Some(block);
         builder.position =
             Some(block.block().instructions.borrow().iter().take_while(must_lead).count());
@@ -357,10 +362,51 @@ api! {
         details(value).funclet.set(bundles.get(bundles_len).first().copied());
         value
     }
+
+    // Inline assembly that can jump to labels.
+    fn LLVMBuildCallBr(
+        builder: &mut Builder, ty: Type, callee: Value, next: Value, labels: Array<Value>,
+        labels_len: usize, arguments: Array<Value>, len: usize, _: Unused, _: Unused, _: Text,
+    ) -> Value {
+        let template = format!("C to < [{}]", vec!["<"; labels_len].join(", ")).leak();
+        let call = [&[only_type(ty), callee], arguments.get(len)].concat();
+        let operands = [&call[..], &[next], labels.get(labels_len)].concat();
+        builder.add(ty.signature().0, "callbr", template, &operands)
+    }
 }
 
-// Exceptions. Panics abort, but foreign functions can be declared to unwind.
+// Exceptions. Linux has landing pads. WebAssembly has funclets, for foreign functions that unwind.
 api! {
+    fn LLVMBuildLandingPad(
+        builder: &mut Builder, ty: Type, personality: Option<Value>, _: usize, _: Text,
+    ) -> Value {
+        if let Some(personality) = personality {
+            let function = builder.block.expect("the builder has a position").block().function;
+            global::set_personality(function, personality);
+        }
+        builder.add(ty, "landingpad", "R", &[])
+    }
+
+    fn LLVMSetCleanup(pad: Value, is_cleanup: Bool) {
+        if is_cleanup.get() {
+            details(pad).suffix.borrow_mut().insert_str(0, " cleanup");
+        }
+    }
+
+    fn LLVMAddClause(pad: Value, clause: Value) {
+        let text = match clause.ty.shape() {
+            // LLVM's parser would take `[]` for an undefined value.
+            Shape::Array(_, 0) => format!(" filter {} zeroinitializer", clause.ty),
+            Shape::Array(..) => format!(" filter {}", clause.typed()),
+            _ => format!(" catch {}", clause.typed()),
+        };
+        details(pad).suffix.borrow_mut().push_str(&text)
+    }
+
+    fn LLVMBuildResume(builder: &mut Builder, exception: Value) -> Value {
+        builder.effect("resume", "$", &[exception])
+    }
+
     // The only bundle for WebAssembly is `funclet`, which has one operand.
     fn LLVMCreateOperandBundle(
         tag: Text, tag_len: usize, operands: Array<Value>, len: usize,

@@ -7,6 +7,7 @@ use rustc_hash::FxHashMap;
 use crate::{
     ffi::{Array, Bool, Text, Unused},
     syntax::{keyword, list, quoted},
+    target::Architecture,
     types::{Shape, Type},
     value::{self, Kind, Value},
 };
@@ -66,8 +67,25 @@ pub(crate) fn fold(operation: &str, left: Value, right: Value) -> Option<u128> {
         "ule" | "sle" => order.is_le().into(),
         "ugt" | "sgt" => order.is_gt().into(),
         "uge" | "sge" => order.is_ge().into(),
-        _ => return None,
+        _ if Architecture::current() == Architecture::Wasm32 => return None,
+        _ => return fold_for_intrinsics(operation, a, b, left.ty.bits()),
     })
+}
+
+/// Computes a shift or a division. Functions such as `_mm_prefetch` pass the result to an intrinsic
+/// that accepts only a constant.
+fn fold_for_intrinsics(operation: &str, a: u128, b: u128, bits: u32) -> Option<u128> {
+    let is_valid_shift = b < u128::from(bits);
+    match operation {
+        "shl" if is_valid_shift => Some(a << b),
+        "lshr" if is_valid_shift => Some(a >> b),
+        "ashr" if is_valid_shift => Some((signed(a, bits) >> b).cast_unsigned()),
+        "udiv" => a.checked_div(b),
+        "urem" => a.checked_rem(b),
+        "sdiv" => signed(a, bits).checked_div(signed(b, bits)).map(i128::cast_unsigned),
+        "srem" => signed(a, bits).checked_rem(signed(b, bits)).map(i128::cast_unsigned),
+        _ => None,
+    }
 }
 
 /// Reads an integer from its 64-bit words, least significant first.
@@ -186,17 +204,18 @@ api! {
     // rustc only looks for casts between address spaces, and Rust code has only one.
     fn LLVMIsAConstantExpr(_: Value) -> Option<Value> { None }
 
-    // `asm!` is unstable for WebAssembly, but `black_box` uses an empty block. clang checks it.
+    // clang checks the constraints later.
     fn LLVMRustInlineAsmVerify(_: Type, _: Text, _: usize) -> bool { true }
 
     fn LLVMGetInlineAsm(
         _: Type, code: Text, code_len: usize, constraints: Text, constraints_len: usize,
-        has_effects: Bool, aligns_stack: Bool, _dialect: Unused, can_throw: Bool,
+        has_effects: Bool, aligns_stack: Bool, is_intel: Bool, can_throw: Bool,
     ) -> Value {
         let text = format!(
-            "asm {}{}{}{}, {}",
+            "asm {}{}{}{}{}, {}",
             keyword(has_effects.get(), "sideeffect"),
             keyword(aligns_stack.get(), "alignstack"),
+            keyword(is_intel.get(), "inteldialect"),
             keyword(can_throw.get(), "unwind"),
             quoted(code.get(code_len)),
             quoted(constraints.get(constraints_len)),

@@ -114,6 +114,10 @@ fn settings(value: Value) -> std::cell::RefMut<'static, Settings> {
     value.global().settings.borrow_mut()
 }
 
+pub(crate) fn set_personality(function: Value, personality: Value) {
+    settings(function).personality = Some(personality);
+}
+
 pub(crate) fn write(to: &mut impl Write) -> io::Result<()> {
     for value in GLOBALS.take() {
         match value.global().class {
@@ -309,7 +313,7 @@ api! {
         settings(value).section = Some(new.until_nul().into())
     }
     fn LLVMSetFunctionCallConv(value: Value, new: u32) { settings(value).convention = new }
-    fn LLVMSetPersonalityFn(value: Value, new: Value) { settings(value).personality = Some(new) }
+    fn LLVMSetPersonalityFn(value: Value, new: Value) { set_personality(value, new) }
     fn LLVMCountParams(function: Value) -> usize { function.global().parameters.len() }
     fn LLVMGetParam(function: Value, index: usize) -> Value { function.global().parameters[index] }
     fn LLVMGetFirstBasicBlock(function: Value) -> Value { function.global().blocks.borrow()[0] }

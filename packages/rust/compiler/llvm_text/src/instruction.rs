@@ -49,14 +49,15 @@ pub(crate) struct Instruction {
     details: OnceCell<Box<Details>>,
 }
 
-/// The settings that only calls and atomic instructions have.
+/// The settings that only calls, landing pads and atomic instructions have.
 #[derive(Default)]
 pub(crate) struct Details {
     pub(crate) attributes: Attributes,
     convention: Cell<u32>,
     tail: Cell<&'static str>,
     pub(crate) funclet: Cell<Option<Value>>,
-    pub(crate) ordering: RefCell<String>,
+    /// The text after the operands: atomic orderings, or the clauses of a landing pad.
+    pub(crate) suffix: RefCell<String>,
 }
 
 impl Instruction {
@@ -93,7 +94,7 @@ impl Instruction {
             let mut flags = (0..).zip(FLAGS).filter(|(bit, _)| self.flags.get() >> bit & 1 == 1);
             flags.try_for_each(|(_, flag)| write!(f, "{flag} "))?;
             self.write_operands(result.ty, f)?;
-            details.map_or(Ok(()), |details| f.write_str(&details.ordering.borrow()))?;
+            details.map_or(Ok(()), |details| f.write_str(&details.suffix.borrow()))?;
             if self.align.get() != 0 {
                 write!(f, ", align {}", self.align.get())?;
             }
@@ -187,7 +188,7 @@ api! {
 
     fn LLVMSetOrdering(value: Value, ordering: usize) {
         set_flags(value, &["atomic"], true);
-        details(value).ordering.replace(format!(" {}", ORDERINGS[ordering]));
+        details(value).suffix.replace(format!(" {}", ORDERINGS[ordering]));
     }
 
     fn LLVMSetInstructionCallConv(call: Value, new: u32) { details(call).convention.set(new) }

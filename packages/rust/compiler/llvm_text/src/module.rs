@@ -2,7 +2,7 @@
 
 use std::{
     cell::{Cell, RefCell},
-    ffi::{CStr, c_char},
+    ffi::c_char,
     io,
 };
 
@@ -10,10 +10,8 @@ use crate::{
     ffi::{Bool, HANDLE, Text, Unused},
     global, metadata,
     syntax::quoted,
+    target::Architecture,
 };
-
-/// The data layout of `wasm32`. rustc refuses any target that has another one.
-const LAYOUT: &CStr = c"e-m:e-p:32:32-p10:8:8-p20:8:8-i64:64-i128:128-n32:64-S128-ni:1:10:20";
 
 thread_local! {
     static TRIPLE: RefCell<String> = RefCell::default();
@@ -28,7 +26,7 @@ pub(crate) fn declare(line: String) {
 
 /// Writes everything that rustc has built. This function can be called only once.
 pub fn write(mut to: impl io::Write) -> io::Result<()> {
-    writeln!(to, "target datalayout = {}", quoted(LAYOUT.to_bytes()))?;
+    writeln!(to, "target datalayout = {}", quoted(Architecture::current().layout().to_bytes()))?;
     writeln!(to, "target triple = {}", quoted(TRIPLE.take().as_bytes()))?;
     DECLARATIONS.take().iter().try_for_each(|line| writeln!(to, "{line}"))?;
     global::write(&mut to)?;
@@ -43,7 +41,9 @@ api! {
         DISCARDS_NAMES.set(discards.get())
     }
     fn LLVMModuleCreateWithNameInContext(_: Text, _: Unused) -> Unused { HANDLE }
-    fn LLVMGetDataLayoutStr(_: Unused) -> *const c_char { LAYOUT.as_ptr() }
+    fn LLVMGetDataLayoutStr(_: Unused) -> *const c_char {
+        Architecture::current().layout().as_ptr()
+    }
     fn LLVMSetDataLayout(_: Unused, _: Text) {}
     fn LLVMRustSetDataLayoutFromTargetMachine(_: Unused, _: Unused) {}
     fn LLVMRustSetModuleCodeModel(_: Unused, _: Unused) {}

@@ -1,10 +1,65 @@
 //! The target machine, the version of LLVM, and the features that are missing.
 
+use std::{cell::Cell, ffi::CStr};
+
 use crate::ffi::{Bool, Text, Unused};
 
-/// The features of the `generic` processor.
+/// The features of WebAssembly's `generic` processor.
 const GENERIC: &str = "+bulk-memory,+bulk-memory-opt,+call-indirect-overlong,+multivalue,\
     +mutable-globals,+nontrapping-fptoint,+reference-types,+sign-ext";
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Architecture {
+    Wasm32,
+    X86_64,
+    Aarch64,
+}
+
+thread_local! {
+    static ARCHITECTURE: Cell<Architecture> = const { Cell::new(Architecture::Wasm32) };
+}
+
+impl Architecture {
+    /// Returns the architecture of the target machine, which rustc creates before any module.
+    pub(crate) fn current() -> Self {
+        ARCHITECTURE.get()
+    }
+
+    fn from_triple(triple: &str) -> Self {
+        match triple {
+            "x86_64-unknown-linux-musl" => Self::X86_64,
+            "aarch64-unknown-linux-musl" => Self::Aarch64,
+            _ if triple.starts_with("wasm32") => Self::Wasm32,
+            _ => unsupported(&format!("the target `{triple}`")),
+        }
+    }
+
+    /// Returns LLVM's data layout. rustc refuses a target that has another one.
+    pub(crate) fn layout(self) -> &'static CStr {
+        match self {
+            Self::Wasm32 => c"e-m:e-p:32:32-p10:8:8-p20:8:8-i64:64-i128:128-n32:64-S128-ni:1:10:20",
+            Self::X86_64 => {
+                c"e-m:e-p270:32:32-p271:32:32-p272:64:64-i64:64-i128:128-f80:128-n8:16:32:64-S128"
+            }
+            Self::Aarch64 => {
+                c"e-m:e-p270:32:32-p271:32:32-p272:64:64-i8:8:32-i16:16:32-i64:64-i128:128-n32:64-\
+                  S128-Fn32"
+            }
+        }
+    }
+
+    fn features(self, processor: &str) -> &'static str {
+        match (self, processor) {
+            (Self::Wasm32, "generic") => GENERIC,
+            (Self::Wasm32, "mvp") => "",
+            (Self::X86_64, "x86-64") => "+fxsr,+sse,+sse2,+x87",
+            (Self::Aarch64, "generic") => "+fp-armv8,+neon",
+            _ => unsupported(&format!(
+                "the processor `{processor}`; name its features with `-C target-feature`"
+            )),
+        }
+    }
+}
 
 struct Machine {
     /// A list such as `+simd128,-multivalue`. Later entries override earlier ones.
@@ -22,14 +77,8 @@ api! {
         _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: Unused,
         _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: u64,
     ) -> Box<Machine> {
-        let defaults = match (triple.until_nul(), cpu.until_nul()) {
-            (triple, _) if !triple.starts_with("wasm32") => {
-                unsupported(&format!("the target `{triple}`"))
-            }
-            (_, "generic") => GENERIC,
-            (_, "mvp") => "",
-            (_, cpu) => unsupported(&format!("the processor `{cpu}`")),
-        };
+        ARCHITECTURE.set(Architecture::from_triple(triple.until_nul()));
+        let defaults = Architecture::current().features(cpu.until_nul());
         Machine { features: format!("{defaults},{}", features.until_nul()) }.into()
     }
 
@@ -72,23 +121,18 @@ missing! {
         LLVMRustCoverageWriteFunctionMappingsToBuffer(_ _ _ _ _ _ _ _ _ _ _);
     "sanitizers": LLVMRustSetNoSanitizeAddress(_), LLVMRustSetNoSanitizeHWAddress(_);
     "profiles of LLVM": LLVMRustTimeTraceProfilerInitialize();
-    "labels in inline assembly": LLVMBuildCallBr(_ _ _ _ _ _ _ _ _ _ _) -> Unused;
     "automatic differentiation": LLVMGetFunctionCallConv(_) -> Unused;
     "the processor `native`":
         LLVMDisposeMessage(_),
         LLVMGetHostCPUFeatures() -> Unused,
         LLVMRustGetHostCPUName(_) -> Unused;
     "the features of other targets":
-        LLVMAddClause(_ _),
-        LLVMBuildLandingPad(_ _ _ _ _) -> Unused,
-        LLVMBuildResume(_ _) -> Unused,
         LLVMDIBuilderCreateStaticMemberType(_ _ _ _ _ _ _ _ _ _) -> Unused,
         LLVMDIBuilderCreateTypedef(_ _ _ _ _ _ _ _) -> Unused,
         LLVMGetConstOpcode(_) -> Unused,
         LLVMGetOperand(_ _) -> Unused,
         LLVMRustPositionBuilderPastAllocas(_ _),
         LLVMScalableVectorType(_ _) -> Unused,
-        LLVMSetCleanup(_ _),
         LLVMSetDLLStorageClass(_ _),
         LLVMSetExternallyInitialized(_ _);
 }
