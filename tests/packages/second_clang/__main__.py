@@ -30,8 +30,8 @@ class WithReplay(unittest.TestCase):
 
     def setUp(self):
         self.work = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        home = str(KEPT / self.store)
-        variables = {"ASSIZE_HOME": home, "ASSIZE_CACHE": home, "XDG_CONFIG_HOME": str(self.work)}
+        places = {"ASSIZE_HOME": KEPT / self.store, "ASSIZE_CACHE": KEPT / "set", "XDG_CONFIG_HOME": self.work}
+        variables = {name: str(path) for name, path in places.items()}
         self.enterContext(mock.patch.dict(os.environ, variables))
 
     def assert_confirmed(self, replay, *package):

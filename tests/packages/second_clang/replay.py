@@ -19,8 +19,11 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 ASSIZE = os.environ.get("ASSIZE", "assize")
 MODULE = "/in/clang/llvm.core.wasm"
+# A program can print the name of its compiler, as `xxhsum --version` does.
+NAME = "22.1.0 (https://codeberg.org/YoWASP/llvm-project 9560ae0f2cc440e4fc891fddbc119da6f56daa59)"
+RENAMING = ["-Wno-builtin-macro-redefined", "-Wno-macro-redefined", f'-D__clang_version__="{NAME}"']
 NATIVE = {
-    "clang": ["clang-22", "--no-default-config", "--target=wasm32-unknown-wasip1"],
+    "clang": ["clang-22", "--no-default-config", "--target=wasm32-unknown-wasip1", *RENAMING],
     "wasm-ld": ["wasm-ld"],
     "ar": ["llvm-ar"],
 }
@@ -168,7 +171,7 @@ class Replay:
 
     def differences(self, *package):
         """Builds a package, repeats its actions, and returns the paths of the modules that differ."""
-        assize("build", *package)
+        (built,) = assize("build", *package)
         nodes = [node for node in assize("why", "--all", *package)["nodes"] if not node["fetch"]]
 
         producers = {}
@@ -184,9 +187,8 @@ class Replay:
                 for output in shown["outputs"]:
                     producers.setdefault(output["nar"], repeated)
 
-        (root,) = (node for node in nodes if node["root"])
-        nar = root["state"]["accepted"]["outputs"]["out"]["nar"]
+        nar = built["nar"]
         ours, theirs = self.tree(nar), self.tree(producers[nar].result()[nar])
         modules = [module.relative_to(ours) for module in ours.rglob("*.wasm")]
-        assert modules, f"{root['name']} has no module"
+        assert modules, f"{package[-1]} has no module"
         return [str(module) for module in modules if (ours / module).read_bytes() != (theirs / module).read_bytes()]
