@@ -11,10 +11,14 @@ mod programs;
 
 pub use std::process::{ExitCode, Termination, abort, exit};
 use std::{
-    env, fmt,
+    env,
+    ffi::OsString,
+    fmt,
     fs::{self, File},
-    io::{self, Read, Write},
-    os::fd::AsRawFd as _,
+    io::{self, Read, Seek as _, SeekFrom, Write},
+    mem::ManuallyDrop,
+    os::fd::{AsRawFd as _, FromRawFd as _, RawFd},
+    path::Path,
     sync::{Arc, LazyLock},
 };
 
@@ -45,9 +49,42 @@ impl Stdio {
     }
 }
 
+/// Runs a module. A child has its own offsets in the files, so the next writer would overwrite its
+/// output unless we skipped that.
+fn run(
+    args: &[OsString],
+    env: impl Iterator<Item = (OsString, OsString)>,
+    stdio: [RawFd; 3],
+) -> i32 {
+    let code = host::run(args, env, stdio);
+    for descriptor in &stdio[1..] {
+        // SAFETY: the descriptor is open, and stays so.
+        let mut file = ManuallyDrop::new(unsafe { File::from_raw_fd(*descriptor) });
+        // This fails for the log of the build, which has no offset.
+        let _ = file.seek(SeekFrom::End(0));
+    }
+    code
+}
+
+/// Fails for a native program, as starting it would in any build for another processor.
+fn refuse_native(program: &Path) -> io::Result<()> {
+    let mut magic = [0; 4];
+    let is_read = File::open(program).and_then(|mut file| file.read_exact(&mut magic)).is_ok();
+    if !is_read || magic != *b"\x7fELF" {
+        return Ok(());
+    }
+
+    // The script may hide the error, and Assize explains a line in the words of the shell.
+    eprintln!("exec: {}: Not supported", program.display());
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 impl Command {
     fn prepare(&self, default: &Stdio) -> io::Result<Child> {
         let directory = env::current_dir()?.join(self.get_current_dir().unwrap_or("".as_ref()));
+        if self.get_program().as_encoded_bytes().contains(&b'/') {
+            refuse_native(&directory.join(self.get_program()))?;
+        }
         let Some(program) = programs::find(&self.args, &directory) else {
             fs::write(MISSING_PROGRAM, self.get_program().as_encoded_bytes())?;
             return Err(io::ErrorKind::NotFound.into());
@@ -59,7 +96,7 @@ impl Command {
         let status: Execution = Arc::new(LazyLock::new(Box::new(move || {
             let descriptor = |n: usize| files[n].as_ref().map_or(n as i32, |it| it.as_raw_fd());
             ExitStatus(match (program, files[1].as_deref()) {
-                (Program::Module(args), _) => host::run(&args, env, [0, 1, 2].map(descriptor)),
+                (Program::Module(args), _) => run(&args, env, [0, 1, 2].map(descriptor)),
                 (Program::Answer(line), Some(mut to)) => writeln!(to, "{line}").is_err().into(),
                 (Program::Answer(line), None) => writeln!(io::stdout(), "{line}").is_err().into(),
             })

@@ -79,11 +79,26 @@ class Rust(Project):
         self.assertNotIn(".symtab", self.alice.shell("readelf --sections ../dist/bin/features"))
 
     def test_script_that_starts_native_code_is_explained(self):
+        for command in ['new("sh").args(["-c", "/tmp/probe"]).status()', 'new("/tmp/probe").output()']:
+            self.alice.write("build.rs", f"""use std::process::Command;
+                fn main() {{
+                    Command::new("sh").args(["-c", "echo 'int main() {{}}' | cc -xc - -o /tmp/probe"]).status().unwrap();
+                    let _ = Command::{command};
+                    panic!("the probe has no answer");
+                }}""")
+            said = self.build(self.workspace("dev"), code=100)
+            self.assertIn("cannot start a native program; patch or skip that script", said)
+
+    def test_script_and_its_children_print_in_order(self):
         self.alice.write("build.rs", """fn main() {
-            let script = "cd $OUT_DIR && echo 'int main() {}' >probe.c && cc probe.c && ./a.out";
-            assert!(std::process::Command::new("sh").args(["-c", script]).status().unwrap().success());
+            for name in ["A", "B"] {
+                let line = format!("cargo:rustc-env={name}=child");
+                std::process::Command::new("echo").arg(line).status().unwrap();
+            }
+            println!("cargo:rustc-env=C=parent");
         }""")
-        self.assertIn("cannot start a native program", self.build(self.workspace("dev"), code=100))
+        self.alice.write("src/main.rs", 'fn main() { print!(concat!(env!("A"), env!("B"), env!("C"))) }')
+        self.assert_prints(self.workspace("dev"), "features", "childchildparent")
 
 
 class Plans(Project):

@@ -42,10 +42,14 @@ pub(super) fn cure(tail: &str) -> Option<String> {
         );
     }
     if tail.lines().any(reports_native_program) {
-        return Some(
-            "builds run only WebAssembly, so they cannot start a native program; build that program as a package without `target`, and add it to `inputs`"
-                .into(),
-        );
+        let advice = if tail.contains("error: the build script of") {
+            "patch or skip that script with `overrides`"
+        } else {
+            "build that program as a package without `target`, and add it to `inputs`"
+        };
+        return Some(format!(
+            "builds run only WebAssembly, so they cannot start a native program; {advice}"
+        ));
     }
     if SIGNS_OF_THREADS.iter().any(|symptom| tail.contains(symptom)) {
         return Some(
