@@ -254,7 +254,7 @@ class RealPrograms(WithPeople):
 
     def assert_lie_is_located(self, name, symbol, function):
         verify = f"assize verify ../x86_64/bin/{name} . --attribute x86_64.{name}"
-        self.assertIn("reproduced from source by alice, bob", self.carol.shell(verify))
+        self.assertRegex(self.carol.shell(verify), "by alice, bob.*\n✔ .* gives this file")
 
         program = self.top / "x86_64/bin" / name
         mangled = self.carol.shell(f"nm -j {program} | grep -x '{symbol}'").strip()
