@@ -82,7 +82,8 @@ class Rust(Project):
         for command in ['new("sh").args(["-c", "/tmp/probe"]).status()', 'new("/tmp/probe").output()']:
             self.alice.write("build.rs", f"""use std::process::Command;
                 fn main() {{
-                    Command::new("sh").args(["-c", "echo 'int main() {{}}' | cc -xc - -o /tmp/probe"]).status().unwrap();
+                    let compile = "echo 'int main() {{}}' | cc -xc - -o /tmp/probe";
+                    Command::new("sh").args(["-c", compile]).status().unwrap();
                     let _ = Command::{command};
                     panic!("the probe has no answer");
                 }}""")
@@ -278,7 +279,8 @@ class RealPrograms(WithPeople):
         # Its tests start the `rg` in the directory above their own executable.
         cargo = f"cd ../source && cargo test --locked --test integration --target-dir '{KEPT}/native/target' --no-run"
         tests = self.carol.shell(f"{cargo} 2>&1").rsplit("(", 1)[1].strip(")\n")
-        said = self.carol.shell(f"cd .. && install -D '{tests}' suite/deps/run && cp x86_64/bin/rg suite && suite/deps/run")
+        self.carol.shell(f"cd .. && install -D '{tests}' suite/deps/run && cp x86_64/bin/rg suite")
+        said = self.carol.shell("../suite/deps/run")
         self.assertRegex(said, r"test result: ok. \d{3} passed; 0 failed")
         print(said.strip().splitlines()[-1])
 
