@@ -90,6 +90,30 @@ class Rust(Project):
             said = self.build(self.workspace("dev"), code=100)
             self.assertIn("cannot start a native program; patch or skip that script", said)
 
+    def test_script_can_write_to_its_source(self):
+        self.alice.write("build.rs", 'fn main() { std::fs::write("src/word", "new").unwrap() }')
+        self.alice.write("src/word", "old")
+        self.alice.write("src/main.rs", 'fn main() { print!(concat!(include_str!("link"), " ", file!())) }')
+        self.alice.shell("ln -s word src/link")
+
+        expected = "new src/main.rs"
+        self.assert_prints(self.workspace("dev"), "features", expected)
+        self.define("packages.rust.workspace({ src: assize.source('.') })")
+        self.assertEqual(self.alice.shell("assize run features"), expected)
+        self.assertEqual(self.alice.shell("cat src/word"), "old")
+
+    def test_script_can_ask_rustc_about_another_system(self):
+        """The crate cpufeatures asks this question."""
+        self.alice.write("build.rs", """use std::{env::var, process::Command};
+            fn main() {
+                let target = var("TARGET").unwrap().replace("musl", "gnu");
+                let mut rustc = Command::new(var("RUSTC").unwrap());
+                let list = rustc.args(["--print", "target-features", "--target", &target]).output().unwrap().stdout;
+                println!("cargo:rustc-env=HAS_AES={}", String::from_utf8(list).unwrap().contains("  aes "));
+            }""")
+        self.alice.write("src/main.rs", 'fn main() { print!(env!("HAS_AES")) }')
+        self.assert_prints(self.workspace("dev"), "features", "true")
+
     def test_script_and_its_children_print_in_order(self):
         self.alice.write("build.rs", """fn main() {
             for name in ["A", "B"] {

@@ -41,15 +41,8 @@ pub(super) fn cure(tail: &str) -> Option<String> {
                 .into(),
         );
     }
-    let is_build_script = tail.contains("error: the build script of");
-    if is_build_script && tail.contains("Read-only file system") {
-        return Some(
-            "a build script can write to `OUT_DIR`, but not to its source; if the program does not need those files, set `script: false` in `overrides`"
-                .into(),
-        );
-    }
     if tail.lines().any(reports_native_program) {
-        let advice = if is_build_script {
+        let advice = if tail.contains("error: the build script of") {
             "patch or skip that script with `overrides`"
         } else {
             "build that program as a package without `target`, and add it to `inputs`"
@@ -173,16 +166,6 @@ mod tests {
         ] {
             assert_eq!(cure(tail).is_some_and(|cure| cure.contains("native")), is_native, "{tail}");
         }
-    }
-
-    #[test]
-    fn build_script_that_writes_to_its_source_is_explained() {
-        let error =
-            r#"Error: Os { code: 69, kind: ReadOnlyFilesystem, message: "Read-only file system" }"#;
-        assert_eq!(cure(error), None);
-
-        let tail = format!("{error}\nerror: the build script of `a` exited with code 1");
-        assert!(cure(&tail).unwrap().contains("`script: false`"));
     }
 
     #[test]

@@ -24,7 +24,7 @@ use rustc_middle::{
 };
 use rustc_session::{
     Session,
-    config::{CrateType, OutputFilenames, OutputType},
+    config::{CrateType, OutputFilenames, OutputType, PrintRequest},
 };
 use rustc_span::Symbol;
 
@@ -41,6 +41,10 @@ impl CodegenBackend for Backend {
 
     fn init(&self, sess: &Session) {
         LLVM.init(sess);
+    }
+
+    fn print(&self, request: &PrintRequest, out: &mut String, sess: &Session) {
+        LLVM.print(request, out, sess);
     }
 
     fn target_config(&self, sess: &Session) -> TargetConfig {

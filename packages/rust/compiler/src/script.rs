@@ -17,6 +17,9 @@ use std::{
 
 use crate::process;
 
+const SOURCE: &str = "/in/src";
+const WRITABLE_SOURCE: &str = "/build/writable-src";
+
 const STDOUT: &str = "/tmp/script-output";
 const STDERR: &str = "/tmp/script-errors";
 
@@ -38,7 +41,8 @@ pub(crate) fn run_and_compile(args: &[String]) -> io::Result<i32> {
     let (Some([script, settings @ ..]), Some(command)) = (parts.next(), parts.next()) else {
         return Err(io::Error::other("expected `--build-script SCRIPT … -- RUSTC …`"));
     };
-    let mut compiler = Compiler { args: command.into(), env: env::vars().collect() };
+    let mut compiler =
+        Compiler { args: command.into(), env: env::vars().collect(), source: SOURCE };
     let mut variables = compiler.env.clone();
     for setting in settings {
         if setting.starts_with('/') {
@@ -49,7 +53,18 @@ pub(crate) fn run_and_compile(args: &[String]) -> io::Result<i32> {
             assign(&mut variables, setting);
         }
     }
-    let output = run(script, &variables)?;
+
+    let mut code = run(script, &variables)?;
+    // Cargo lets a script write to its source, as many do with their manual pages.
+    if code != 0 && read_text(STDERR)?.contains("Read-only file system") {
+        move_to_writable_source(&mut compiler, &mut variables)?;
+        code = run(script, &variables)?;
+    }
+    let output = read_text(STDOUT)?;
+    if code != 0 {
+        return report_failure(code, &output);
+    }
+
     let mut exported = String::new();
     for line in output.lines() {
         if let Some((name, value)) = compiler.apply(line)?
@@ -65,16 +80,50 @@ pub(crate) fn run_and_compile(args: &[String]) -> io::Result<i32> {
     Ok(process::run(&compiler.args, compiler.env, [0, 1, 2]))
 }
 
-/// Returns the output of the script. Its errors are shown only if it fails, because most are from
-/// probes for features.
-fn run(script: &String, variables: &Variables) -> io::Result<String> {
+/// Returns the exit code of the script. Its errors are shown only if it fails, because most are
+/// from probes for features.
+fn run(script: &String, variables: &Variables) -> io::Result<i32> {
     variables.get("OUT_DIR").map_or(Ok(()), fs::create_dir_all)?;
     let [stdout, stderr] = [File::create(STDOUT)?, File::create(STDERR)?];
-    let code = process::run(&[script], variables, [0, stdout.as_raw_fd(), stderr.as_raw_fd()]);
-    let output = String::from_utf8_lossy(&fs::read(STDOUT)?).into_owned();
-    if code == 0 {
-        return Ok(output);
+    Ok(process::run(&[script], variables, [0, stdout.as_raw_fd(), stderr.as_raw_fd()]))
+}
+
+fn read_text(path: &str) -> io::Result<String> {
+    Ok(String::from_utf8_lossy(&fs::read(path)?).into_owned())
+}
+
+/// Prepares a second run on a copy of the source. The compiler also gets the copy, because the
+/// script may write Rust files.
+fn move_to_writable_source(compiler: &mut Compiler, variables: &mut Variables) -> io::Result<()> {
+    copy_tree(SOURCE.as_ref(), WRITABLE_SOURCE.as_ref())?;
+    variables.get("OUT_DIR").map_or(Ok(()), fs::remove_dir_all)?;
+
+    compiler.source = WRITABLE_SOURCE;
+    let values = compiler.env.values_mut().chain(variables.values_mut());
+    for text in compiler.args.iter_mut().chain(values) {
+        *text = text.replace(SOURCE, WRITABLE_SOURCE);
     }
+    Ok(())
+}
+
+fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (kind, copy) = (entry.file_type()?, to.join(entry.file_name()));
+        if kind.is_dir() {
+            copy_tree(&entry.path(), &copy)?;
+        } else if kind.is_symlink() {
+            #[expect(deprecated, reason = "WASI has no other stable function for this")]
+            fs::soft_link(fs::read_link(entry.path())?, copy)?;
+        } else {
+            fs::write(copy, fs::read(entry.path())?)?;
+        }
+    }
+    Ok(())
+}
+
+fn report_failure(code: i32, output: &str) -> io::Result<i32> {
     output.lines().filter(|line| !line.contains(":rerun-if-")).for_each(|line| eprintln!("{line}"));
     io::copy(&mut File::open(STDERR)?, &mut io::stderr())?;
     let package = env::var("CARGO_PKG_NAME").unwrap_or_default();
@@ -89,18 +138,19 @@ fn run(script: &String, variables: &Variables) -> io::Result<String> {
     }))
 }
 
-/// Makes the path in `[KIND=]PATH` absolute. Cargo runs the compiler in the root of the source.
-fn search_path(value: &str) -> String {
-    let (kind, path) = value.split_once('=').unwrap_or(("all", value));
-    format!("{kind}={}", Path::new("/in/src").join(path).display())
-}
-
 struct Compiler {
     args: Vec<String>,
     env: Variables,
+    source: &'static str,
 }
 
 impl Compiler {
+    /// Makes the path in `[KIND=]PATH` absolute. Cargo runs the compiler in the root of the source.
+    fn search_path(&self, value: &str) -> String {
+        let (kind, path) = value.split_once('=').unwrap_or(("all", value));
+        format!("{kind}={}", Path::new(self.source).join(path).display())
+    }
+
     fn has(&self, argument: &str) -> bool {
         self.args.iter().any(|it| it == argument)
     }
@@ -129,7 +179,7 @@ impl Compiler {
             "rustc-cfg" => self.args.push(format!("--cfg={value}")),
             "rustc-env" => assign(&mut self.env, value),
             "rustc-link-lib" => self.args.push(format!("-l{value}")),
-            "rustc-link-search" => self.args.push(format!("-L{}", search_path(value))),
+            "rustc-link-search" => self.args.push(format!("-L{}", self.search_path(value))),
             "rustc-flags" => self.args.extend(value.split_whitespace().map(Into::into)),
             "warning" => eprintln!("warning: {value}"),
             "error" => return Err(io::Error::other(value)),

@@ -25,10 +25,11 @@ impl Architecture {
         ARCHITECTURE.get()
     }
 
+    /// Accepts any system, because build scripts ask rustc about targets that it never compiles for.
     fn from_triple(triple: &str) -> Self {
-        match triple {
-            "x86_64-unknown-linux-musl" => Self::X86_64,
-            "aarch64-unknown-linux-musl" => Self::Aarch64,
+        match triple.split('-').next() {
+            Some("x86_64") => Self::X86_64,
+            Some("aarch64") => Self::Aarch64,
             _ if triple.starts_with("wasm32") => Self::Wasm32,
             _ => unsupported(&format!("the target `{triple}`")),
         }
@@ -89,6 +90,9 @@ api! {
         entry.is_some_and(|entry| entry.starts_with('+'))
     }
 
+    // `--print target-features` then lists only the features that rustc itself knows.
+    fn LLVMRustGetTargetFeaturesCount(_: Unused) -> usize { 0 }
+
     fn LLVMRustVersionMajor() -> u32 { 22 }
     fn LLVMRustVersionMinor() -> u32 { 1 }
     fn LLVMRustVersionPatch() -> u32 { 0 }
@@ -122,6 +126,7 @@ missing! {
     "sanitizers": LLVMRustSetNoSanitizeAddress(_), LLVMRustSetNoSanitizeHWAddress(_);
     "profiles of LLVM": LLVMRustTimeTraceProfilerInitialize();
     "automatic differentiation": LLVMGetFunctionCallConv(_) -> Unused;
+    "the lists of LLVM": LLVMRustGetTargetFeature(_ _ _ _), LLVMRustPrintTargetCPUs(_ _);
     "the processor `native`":
         LLVMDisposeMessage(_),
         LLVMGetHostCPUFeatures() -> Unused,
