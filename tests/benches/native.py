@@ -58,7 +58,7 @@ TASKS = {
 
 SEARCHES = {
     "a word": "-c needle large",
-    "a regular expression": r"-c '\w+\s+=\s+\w{9}\(' large",
+    "a regular expression": r"-c '\w+\s+\w{9}\(' large",
     "many matches": "-n -i 'e[a-z]' large",
     "many files": "-j2 -uu -l needle tree",
 }
@@ -104,7 +104,7 @@ def race():
     for name, search in SEARCHES.items():
         run(f"cmp <({ours} {search}) <({theirs} {search})")
         # ripgrep stops at the first match if its output is /dev/null.
-        compare(name, *(f"for n in 1 2 3 4 5; do {rg} {search} >found; done" for rg in [ours, theirs]), runs=15)
+        compare(name, f"{ours} {search} >found", f"{theirs} {search} >found", runs=21)
 
 
 def main():
