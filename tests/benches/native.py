@@ -4,9 +4,11 @@
 usage: native.py DIRECTORY [NAME...]
 
 `assize` must be on the PATH, with both compilers in its store. DIRECTORY keeps the projects for later runs. The name
-`ripgrep` selects a race against Cargo's build, which needs `musl-gcc`. Other names select from `TASKS`.
+`ripgrep` selects a race against Cargo's build, which needs `musl-gcc`, and `assize` builds this repository's last
+commit. Other names select from `TASKS`.
 """
 
+import json
 import os
 import shutil
 import subprocess
@@ -15,8 +17,8 @@ from pathlib import Path
 
 from compare import compare, run
 
+ROOT = Path(__file__).resolve().parents[2]
 TARGET = "x86_64-unknown-linux-musl"
-BUILD = "(import '@packages').rust.workspace({ src: (import 'assize.libsonnet').source('.'), target: '%s' })"
 
 # Each task runs in the crate's source, and compares the program with another tool or with a known answer. The crates
 # have the newest versions that support rustc 1.95.
@@ -68,19 +70,26 @@ def shell(script, directory):
     return subprocess.run(["bash", "-eo", "pipefail", "-c", script], cwd=directory, capture_output=True, text=True)
 
 
-def build(crate):
-    """Builds an unchanged crate, and puts its programs into `CRATE.dist/bin`."""
+def build(project, **fields):
+    """Builds a Cargo project, and puts its programs into `PROJECT.dist/bin`."""
+    source = "{ src: (import 'assize.libsonnet').source('.') }"
+    arguments = json.dumps({"target": TARGET, **fields})
+    Path(project, "build.jsonnet").write_text(f"(import '@packages').rust.workspace({source} + {arguments})")
+
+    script = f"rm -f assize.lock; assize add packages builtin; assize build --keep-going -o ../{project}.dist"
+    return shell(script, project)
+
+
+def build_crate(crate):
     if not Path(crate).exists():
         run(f"cargo -q info {crate}")
         registry = Path(os.environ.get("CARGO_HOME", Path.home() / ".cargo"), "registry/src")
         shutil.copytree(next(registry.glob(f"*/{crate.replace('@', '-')}")), crate)
-        Path(crate, "build.jsonnet").write_text(BUILD % TARGET)
-
-    return shell(f"rm -f assize.lock; assize add packages builtin; assize build --keep-going -o ../{crate}.dist", crate)
+    return build(crate)
 
 
 def outcome(crate):
-    built = build(crate)
+    built = build_crate(crate)
     if built.returncode:
         print(built.stderr[-4000:], file=sys.stderr)
         return "does not build"
@@ -95,7 +104,7 @@ def outcome(crate):
 
 def race():
     crate = "ripgrep@15.2.0"
-    build(crate).check_returncode()
+    build_crate(crate).check_returncode()
     run(f"cd {crate} && cargo -q build --locked --release --target {TARGET} --target-dir ../target")
     ours, theirs = f"{crate}.dist/bin/rg", f"target/{TARGET}/release/rg"
 
@@ -107,6 +116,18 @@ def race():
         compare(name, f"{ours} {search} >found", f"{theirs} {search} >found", runs=21)
 
 
+def build_itself():
+    """The new executable must get the same Lua as the old one, in an empty store."""
+    run(f"rm -rf assize && git -C '{ROOT}' archive --prefix=assize/ HEAD | tar -x")
+    built = build("assize", packages=["cli"], profile="dev")
+    if built.returncode:
+        sys.exit(built.stderr[-4000:])
+
+    again = "ASSIZE_HOME=$PWD/empty ASSIZE_CACHE=$PWD/empty assize.dist/bin/assize build --builtin lua"
+    run(f"rm -rf empty && cmp <(assize build --builtin lua | head -c 56) <({again} | head -c 56)")
+    print("assize works", flush=True)
+
+
 def main():
     if len(sys.argv) < 2:
         sys.exit(__doc__)
@@ -114,9 +135,11 @@ def main():
     os.chdir(sys.argv[1])
 
     crates = {crate.partition("@")[0]: crate for crate in TASKS}
-    for name in sys.argv[2:] or [*crates, "ripgrep"]:
+    for name in sys.argv[2:] or [*crates, "ripgrep", "assize"]:
         if name == "ripgrep":
             race()
+        elif name == "assize":
+            build_itself()
         else:
             print(f"{crates[name]} {outcome(crates[name])}", flush=True)
 
