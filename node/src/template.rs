@@ -15,8 +15,8 @@ use crate::sets::{self, LOCK_FILE, Pin};
 const SOURCE_BYTES_MAX: u64 = 1 << 20;
 
 const IMPORTS: &str = "\
-local packages = import '@packages';
 local assize = import 'assize.libsonnet';
+local packages = import '@packages';
 ";
 
 const BUILD: &str = "\
