@@ -219,7 +219,11 @@ fn c_code_of_a_build_script_is_compiled_or_declared() {
     sandbox.write("build.rs", "fn main() { cc::Build::new().file(\"c/f.c\").compile(\"f\") }");
     assert_eq!(sandbox.ok(["run", "one"]), "42");
     sandbox.write("build.rs", "fn main() { std::process::exit(std::process::Command::new(\"cmake\").status().map_or(1, |_| 0)) }");
-    sandbox.fails(&["build"], 100, &["`cmake`, but can run only rustc", "'one': { script: false"]);
+    sandbox.fails(
+        &["build"],
+        100,
+        &["`cmake`, which a build does not have", "'one': { script: false"],
+    );
     let object = "packages.cc.object({ name: 'f', src: assize.source('c'), file: 'f.c' })";
     let library = format!("packages.cc.library({{ name: 'f', objects: [{object}] }})");
     let sandbox = project(
