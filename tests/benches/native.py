@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Builds published Rust programs as static executables for x86-64. docs/performance.md has the results.
+"""Builds published Rust programs as static executables for x86-64. README.md has the results.
 
 usage: native.py DIRECTORY [NAME...]
 
