@@ -146,7 +146,7 @@ fn units_equal_those_of_cargo() {
 fn plan_program(target: Option<&str>, config: &str) -> Planned {
     let files = json!({
         ".cargo/config.toml": config,
-        "Cargo.toml": "[package]\nname = 'a'",
+        "Cargo.toml": "[package]\nname = 'a'\nedition = '2024'",
         "Cargo.lock": "[[package]]\nname = 'a'\nversion = '0.0.0'",
         "build.rs": "",
         "src/main.rs": "",
@@ -187,7 +187,7 @@ fn only_native_programs_follow_the_profile_for_panics() {
         let aborts =
             planned.plan.units.iter().map(|unit| unit.flags.contains(&"-Cpanic=abort".into()));
         assert_eq!(Vec::from_iter(aborts), expected);
-        assert_eq!(planned.warnings.len(), warnings);
+        assert_eq!(planned.warnings.len(), warnings, "{target:?}: {:?}", planned.warnings);
     }
 }
 
