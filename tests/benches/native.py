@@ -36,7 +36,7 @@ TASKS = {
         bat --diff --diff-context 0 --decorations=always --style=changes a | grep -x '+ *new'""",
     "du-dust@1.2.7": """
         mkdir -p $T/a/b && head -c 3000000 /dev/zero >$T/a/b/c
-        dust --apparent-size --output-format b --only-file $T | grep -w '^3000000B .* c'
+        dust --apparent-size --output-format b --only-file --full-paths $T | grep -w "^3000000B .* $T/a/b/c"
         dust --filecount --depth 0 src | grep "^ *$(find src -type f | wc -l) " """,
     "eza@0.23.5": """
         diff <(eza -1 --sort=Name src) <(ls src)
