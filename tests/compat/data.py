@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import group
+import state
 from machine import Place, workplace
 
 sys.path.append(str(Path(__file__).parent.parent / "spec/reader"))
@@ -77,6 +78,9 @@ def create(assize: Path, source: Path, archive: Path, interface: set[str], sets:
             place.ok("frank", f"peer add {place.data('alice', 'peer invite')['ticket']}")
         if "assize join" in interface:
             group.create(place)
+            if "assize allow --project" in interface:
+                state.create(place)
+            group.note_time(place)
         (place.top / "assize/config.jsonnet").unlink()
         place.ok("gina", "policy use one")
         with tarfile.open(archive, "w:xz") as tar:
@@ -132,6 +136,8 @@ def use(assize: Path, archive: Path) -> None:
             use_published(place)
         if (place.files / "mirror").exists():
             place.configure({})
+            if (place.files / "team").exists():
+                state.use(place)
             group.use(place, ids["nar"])
 
 

@@ -65,6 +65,10 @@ def create(place: Place) -> None:
             place.ok(member, "push mirror")
         for command in [f"join {link} --yes", "install tool", "allow tool --env KEPT"]:
             place.ok("ivan", command)
+
+
+def note_time(place: Place) -> None:
+    """Records the time to which `served` goes back from now on."""
     (place.files / "created").write_text(str(int(time.time())))
 
 

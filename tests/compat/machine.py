@@ -30,10 +30,12 @@ class Place:
         network = {"listen": ["/ip4/127.0.0.1/tcp/0"], "mdns": False}
         (self.top / "assize/config.jsonnet").write_text(json.dumps({"network": network} | settings))
 
-    def execute(self, who: str, *words: str | Path) -> subprocess.CompletedProcess[str]:
+    def environment(self, who: str) -> dict[str, str]:
         paths = {"ASSIZE_HOME": self.files / who, "ASSIZE_CACHE": self.top / "cache", "XDG_CONFIG_HOME": self.top}
-        env = os.environ | {name: str(path) for name, path in paths.items()} | {"NO_COLOR": "1"}
-        line = [*self.prefix, *words]
+        return os.environ | {name: str(path) for name, path in paths.items()} | {"NO_COLOR": "1"}
+
+    def execute(self, who: str, *words: str | Path) -> subprocess.CompletedProcess[str]:
+        line, env = [*self.prefix, *words], self.environment(who)
         return subprocess.run(line, cwd=self.files, env=env, input="", capture_output=True, text=True, timeout=300)
 
     def run(self, who: str, command: str) -> subprocess.CompletedProcess[str]:
