@@ -2,6 +2,7 @@
 
 mod basics;
 mod cache;
+mod commits;
 mod daily;
 mod data;
 mod docs;

@@ -58,8 +58,7 @@ impl Call {
         let mut reasons = Vec::new();
         let mut situation =
             Situation::new(options.intent(Intent::Program), Availability::Unaccepted);
-        for (root, evaluation) in packages.into_iter().filter(|(root, _)| self.machine.is_set(root))
-        {
+        for (root, evaluation) in packages.into_iter().filter(|(root, _)| self.is_from_set(root)) {
             if self.known(store, evaluation)?.values().all(|(_, outputs)| outputs.is_some()) {
                 continue;
             }
@@ -152,7 +151,7 @@ impl Call {
         options: &BuildOptions,
     ) -> Result<Realised> {
         // A question cannot interrupt a running build, so the download is a step of its own.
-        let intent = if self.machine.is_set(root) { Intent::Download } else { Intent::Build };
+        let intent = if self.is_from_set(root) { Intent::Download } else { Intent::Build };
         let failed = match self.build_with_intent(store, root, evaluation, options, intent) {
             Err(Error::Failed(failed)) if matches!(failed.error, RealiseError::Substitute(_)) => {
                 failed
@@ -206,7 +205,7 @@ impl Call {
 
     /// Returns the measured cost of an evaluation's only package, if its set lists one.
     fn cost(&self, root: &Path, evaluation: &Evaluation) -> Result<Option<Cost>> {
-        let ([only], true) = (&evaluation.roots[..], self.machine.is_set(root)) else {
+        let ([only], true) = (&evaluation.roots[..], self.is_from_set(root)) else {
             return Ok(None);
         };
         let entry = self.indexed(&Project::at(root), only.attribute.trim_matches('"'))?;

@@ -24,6 +24,13 @@ impl Call {
         attribute: Option<&str>,
         mode: Mode,
     ) -> Result<(PathBuf, Evaluation)> {
+        // The commit belongs to the user's project. On its way, a command also evaluates files in the
+        // cache, such as a set with a missing tool, and Git knows nothing of those.
+        let is_in_cache = project.file.as_deref().is_some_and(|file| self.machine.is_set(file));
+        if is_in_cache && self.request.commit.is_some() {
+            return self.with_commit(None).evaluate(project, attribute, mode);
+        }
+
         if let Some(text) = attribute
             && let Ok(package) = PackageName::parse(text, project.file.as_deref())
             && let Some(reference) = package.as_release()
@@ -37,10 +44,7 @@ impl Call {
         let request = self.request(project, None, attribute, mode)?;
         let evaluation = self.evaluate_request(&request).map_err(|error| match attribute {
             Some(name)
-                if mode == Mode::Build
-                    && error.is_missing()
-                    && self.request.commit.is_none()
-                    && self.machine.is_set(&request.root) =>
+                if mode == Mode::Build && error.is_missing() && self.is_from_set(&request.root) =>
             {
                 self.unknown_package(&request.root, name, error)
             }

@@ -60,7 +60,7 @@ impl Call {
             Wanted::from_error(&error).filter(|wanted| !request.sets.contains_key(&wanted.key()));
         let wanted = wanted.ok_or(Error::Eval(error))?;
         let may_read_private = match self.request.authorship {
-            Authorship::Own => self.request.commit.is_some() || !self.machine.is_set(&request.root),
+            Authorship::Own => !self.is_from_set(&request.root),
             Authorship::Foreign(_) => false,
             Authorship::Confidant(_) => true,
         };

@@ -174,6 +174,12 @@ impl Call {
         Ok((root, platform::paths::with_slashes(relative).into()))
     }
 
+    /// Returns `true` if the packages in `root` are those of a set. The files of a commit lie in the
+    /// cache like a set's, but are as much the user's own as those of a checkout.
+    pub(crate) fn is_from_set(&self, root: &Path) -> bool {
+        self.request.commit.is_none() && self.machine.is_set(root)
+    }
+
     /// Returns the root directory, for a command that changes or publishes the whole project.
     pub(crate) fn own_root(&self, project: &Project) -> Result<PathBuf> {
         if project.builtin {
