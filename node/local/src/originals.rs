@@ -6,7 +6,7 @@ use std::{
     fs::{self, File},
     io::{self, Write},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
 };
 
 use platform::paths::{Real as _, with_slashes};
@@ -15,16 +15,43 @@ use store::{Archive, Assembly, PackError};
 
 use crate::cache::{Cache, set_used};
 
-/// The file of an archive, with its content while that is mapped.
-struct Original {
-    file: PathBuf,
-    archive: Option<Arc<Archive>>,
+/// The originals of the trees that this process uses.
+#[derive(Default)]
+struct Originals {
+    /// The file of each tree's archive.
+    files: BTreeMap<PathBuf, PathBuf>,
+    /// The archives that [`open`] has mapped, by their files. A confined worker cannot open them again.
+    opened: BTreeMap<PathBuf, Arc<Archive>>,
+    /// The only other archive that stays mapped, with its file. Consecutive sources are usually from
+    /// one tree, whereas a node meets a new package set each week, and must not keep them all.
+    last_used: Option<(PathBuf, Arc<Archive>)>,
 }
 
-/// Returns the original of each tree that this process uses. Callers know only a path.
-fn known() -> MutexGuard<'static, BTreeMap<PathBuf, Original>> {
-    static KNOWN: Mutex<BTreeMap<PathBuf, Original>> = Mutex::new(BTreeMap::new());
+impl Originals {
+    fn archive(&mut self, file: &Path) -> io::Result<Arc<Archive>> {
+        if let Some(archive) = self.opened.get(file) {
+            return Ok(archive.clone());
+        }
+        if let Some((last_file, archive)) = &self.last_used
+            && last_file == file
+        {
+            return Ok(archive.clone());
+        }
+
+        let archive = map(file)?;
+        self.last_used = Some((file.into(), archive.clone()));
+        Ok(archive)
+    }
+}
+
+/// Callers know only a path, so the whole process shares one table.
+fn known() -> MutexGuard<'static, Originals> {
+    static KNOWN: LazyLock<Mutex<Originals>> = LazyLock::new(Mutex::default);
     KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn map(file: &Path) -> io::Result<Arc<Archive>> {
+    Archive::open(file).map(Arc::new).map_err(io::Error::other)
 }
 
 /// Records the archive of `tree`. Calls `write` unless the cache has an intact copy.
@@ -52,19 +79,25 @@ pub(crate) fn keep(
         }
     }
 
-    // A node meets a new package set each week, and would keep all of them in its memory.
-    known().values_mut().for_each(|original| original.archive = None);
-    [tree.into(), tree.real()?].into_iter().try_for_each(|tree| open((tree, file.clone())))
+    let names = [tree.into(), tree.real()?];
+    let mut known = known();
+    known.files.extend(names.map(|name| (name, file.clone())));
+    // The mapped archive may be the damaged one that has just been replaced.
+    known.last_used = None;
+    Ok(())
 }
 
 /// Returns the tree that contains `path` and the file of its archive, for a worker to [`open`].
 pub fn find(path: &Path) -> Option<(PathBuf, PathBuf)> {
-    path.ancestors().find_map(|tree| Some((tree.into(), known().get(tree)?.file.clone())))
+    path.ancestors().find_map(|tree| Some((tree.into(), known().files.get(tree)?.clone())))
 }
 
+/// Maps the archive of a tree until the process ends.
 pub fn open((tree, file): (PathBuf, PathBuf)) -> io::Result<()> {
-    let archive = Archive::open(&file).map_err(io::Error::other)?;
-    known().insert(tree, Original { file, archive: Some(archive.into()) });
+    let archive = map(&file)?;
+    let mut known = known();
+    known.opened.insert(file.clone(), archive);
+    known.files.insert(tree, file);
     Ok(())
 }
 
@@ -74,14 +107,7 @@ pub fn pack(path: &Path, exclude: &[Glob], to: impl Write) -> Result<(), PackErr
         return store::pack(path, exclude, to).map(drop);
     };
     let inside = path.strip_prefix(&tree).expect("the tree is an ancestor");
-    let archive = match &mut known().get_mut(&tree).expect("no tree is forgotten").archive {
-        Some(mapped) => mapped.clone(),
-        unmapped => {
-            let opened =
-                Archive::open(&file).map_err(|error| PackError::Sink(io::Error::other(error)))?;
-            unmapped.insert(opened.into()).clone()
-        }
-    };
+    let archive = known().archive(&file).map_err(PackError::Sink)?;
 
     let part = Assembly::part(&archive, with_slashes(inside).as_os_str().as_encoded_bytes());
     let part = part.ok_or_else(|| io::Error::other("the path is not in the archive of its tree"));
@@ -111,6 +137,23 @@ mod tests {
         Tree::copy(&cache, &from.join("a"), &[]).unwrap();
         assert_eq!(source::hash(&tree.path.join("a"), &exclude), Ok(expected));
         assert!(Tree::find(&cache, &tree.archive.nar).is_none());
+    }
+
+    #[test]
+    fn only_the_last_used_archive_stays_mapped() {
+        let top = tempfile::tempdir().unwrap();
+        let files = ["a", "b", "c"].map(|name| {
+            let file = top.path().join(name);
+            Assembly::file(name.as_bytes()).write(&[], File::create(&file).unwrap()).unwrap();
+            file
+        });
+
+        let mut originals = Originals::default();
+        let used = files.each_ref().map(|file| Arc::downgrade(&originals.archive(file).unwrap()));
+        assert_eq!(used.each_ref().map(|archive| archive.strong_count()), [0, 0, 1]);
+
+        let again = originals.archive(&files[2]).unwrap();
+        assert!(Arc::ptr_eq(&again, &used[2].upgrade().unwrap()));
     }
 
     #[test]
