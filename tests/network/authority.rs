@@ -133,6 +133,10 @@ fn questions_leave_no_usable_admin_key_on_the_server() {
     .has("assize join")
     .lacks("warning: this machine");
 
+    // `ssh-add` must be able to open the key, and passes the passphrase without the end of its line.
+    let key = node::key::Keys::new(&club.sandbox.project().join("alice")).admin().unwrap().unwrap();
+    assert!(key.decrypt(b"sesame").is_ok());
+
     club.ok("echo sesame >phrase; ! ASSIZE_PASSPHRASE_FILE=phrase setsid -w assize --home alice group change --yes")
         .has("cannot read a passphrase from the terminal");
     club.ok(&format!("{at_terminal} change --yes; alice group show --offline"))

@@ -264,7 +264,7 @@ fn create_admin_key(context: &Context) -> Result<(), CliError> {
     output::print_error(
         "Choose a passphrase for the admin's key. Every change of the group needs it.",
     );
-    keys.create_admin(&passphrase::admin_passphrase(true)?)?;
+    keys.create_admin(&node::machine::passphrase_line(&passphrase::admin_passphrase(true)?))?;
     context.tell(&format!(
         "Copy {} to another machine. Without it, the group can never change.",
         quote_path(&keys.admin_path())

@@ -11,7 +11,7 @@ use protocol::key::AttesterKey;
 use trust::group::{Document, GroupError};
 
 use super::contact::Contact;
-use crate::machine::{Call, Error, Machine, Reach, Result};
+use crate::machine::{Call, Error, Machine, Reach, Result, passphrase_line};
 
 #[doc(hidden)]
 impl Machine {
@@ -44,8 +44,9 @@ impl Machine {
             return self.unlock(key);
         }
 
-        let passphrase = self.frontend.admin_passphrase().map_err(Error::Passphrase)?;
-        Ok(key.decrypt(&passphrase)?)
+        let typed = self.frontend.admin_passphrase().map_err(Error::Passphrase)?;
+        // In a key of version 0.6.0, the end of the line is part of the passphrase.
+        Ok(key.clone().decrypt(&passphrase_line(&typed)).or_else(|_| key.decrypt(&typed))?)
     }
 
     /// Returns an admin's key that this machine's node or job can use without a person, if the
