@@ -14,9 +14,10 @@ use crate::sets::{self, LOCK_FILE, Pin};
 /// Maximum size of a source file that is searched for what it needs, in bytes.
 const SOURCE_BYTES_MAX: u64 = 1 << 20;
 
+/// `jsonnetfmt` sorts imports by their paths, and must find nothing to change in a new project.
 const IMPORTS: &str = "\
-local assize = import 'assize.libsonnet';
 local packages = import '@packages';
+local assize = import 'assize.libsonnet';
 ";
 
 const BUILD: &str = "\

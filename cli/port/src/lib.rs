@@ -43,7 +43,7 @@ use self::{
 pub use self::tool::run_tool;
 
 const PROLOGUE: &str =
-    "local assize = import 'assize.libsonnet';\nlocal packages = import '@packages';\n";
+    "local packages = import '@packages';\nlocal assize = import 'assize.libsonnet';\n";
 
 /// A project to package. `assize port --help` explains the fields.
 #[derive(Debug)]
