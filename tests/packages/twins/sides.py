@@ -12,6 +12,7 @@ from pathlib import Path
 
 PACKAGES = Path(__file__).resolve().parents[3] / "packages"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "assize-tests")
+APT = Path(__file__).resolve().parents[3] / ".ci/apt"
 STORES = {"set": CACHE / "set", "rust": CACHE / "rust/home", "go": CACHE / "go/home"}
 
 
@@ -60,8 +61,8 @@ def twin(registry, package, command, version):
     if registry == "apt":
         if not Path("/usr/bin", command).exists():
             root = ["sudo"] * (os.geteuid() != 0)
-            subprocess.run([*root, "apt-get", "update", "-qq"], check=False)
-            run(*root, "apt-get", "install", "-y", "-qq", "--no-install-recommends", package)
+            subprocess.run([*root, APT, "update", "-qq"], check=False)
+            run(*root, APT, "install", "-y", "-qq", "--no-install-recommends", package)
         return Path("/usr/bin", command)
     prefix = CACHE / "twins" / f"{registry}-{package}-{version}"
     if not (prefix / "complete").exists():
