@@ -247,6 +247,9 @@ class Care(Story):
         self.ann.run("attest publish --force")
         self.publish("--delay 0s")
         fix = self.world.newest_set()
+        # If Ben showed Ann her lost statements before she has signed a new one, she would stop signing instead.
+        fix_id = self.world.last_link.rpartition("-")[2]
+        until(lambda: fix_id in self.ann.run("--json attest list self"), pause=1)
 
         self.world.start(ben)
         until(lambda: "split" in kinds(self.ann), pause=1)
