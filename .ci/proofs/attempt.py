@@ -1,42 +1,111 @@
-"""Runs the tests and the command of one claim."""
+"""Runs the tests and the commands of one claim."""
 
 import os
 import shutil
 import tempfile
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 
+import logs
 import process
 import rust_tests
 from claims import CACHE, Claim, Failure
+from logs import Result, Test
+
+BASH = ["bash", "-euo", "pipefail", "-c"]
+# The number of tests in the list of the slowest.
+SLOWEST_TESTS = 15
 
 
 class Tally:
-    """The results of all test programs so far, and what they have skipped."""
+    """The results of all tests so far, and what they have skipped. Several threads may attempt claims at once."""
 
-    def __init__(self) -> None:
-        self.results: list[rust_tests.Result] = []
+    def __init__(self, deadline: float | None = None) -> None:
+        self.deadline = deadline
+        self.results: list[Result] = []
         self.skips: list[str] = []
+        self.calls: dict[str, list[rust_tests.Call]] = {}
 
-    def attempt(self, claim: Claim | None, claims: list[Claim], deadline: float | None = None) -> list[str]:
-        """Returns the reasons for which tests have skipped a part. `None` stands for the first tier."""
+    def prepare(self, claims: list[Claim]) -> None:
+        """Installs the tools of claims and compiles their tests, so that neither disturbs a running test."""
+        kits = sorted({kit for claim in claims for kit in claim.kits})
+        try:
+            process.install(kits)
+        except Failure as failure:
+            print(f"warning: {failure}, so the claims that need them will fail", flush=True)
+        self.calls |= rust_tests.plan(claims, self.deadline)
+
+    def attempt(self, claim: Claim) -> list[str]:
+        """Returns the reasons for which tests have skipped a part."""
+        process.install(claim.kits)
+        if claim.name not in self.calls:
+            self.calls |= rust_tests.plan([claim], self.deadline)
+        if not self.calls[claim.name] and not claim.commands:
+            raise Failure(f'it has no command, and no test has #[ignore = "{claim.reason}"]')
+
+        skipped: list[str] = []
+        with self.environment(skipped) as common:
+            env = claim.env | common
+            results = []
+            # The suites of a claim share servers and stores, so they run in turn.
+            for call in self.calls[claim.name]:
+                results.append(call.run(env, self.deadline))
+                results[-1].print()
+
+            with ThreadPoolExecutor() as pool:
+                results += pool.map(lambda command: self.run_command(claim, command, env), claim.commands)
+        self.add(results)
+        return skipped
+
+    def attempt_first_tier(self, claims: list[Claim]) -> None:
+        with self.environment([]) as env:
+            self.add(rust_tests.run_first_tier(claims, env))
+
+    @contextmanager
+    def environment(self, skipped: list[str]) -> Iterator[dict[str, str]]:
+        """Provides the variables of all tests. Afterwards, adds to `skipped` what the tests have skipped."""
         with tempfile.NamedTemporaryFile("r") as skips:
-            env = (claim.env if claim else {}) | {"ASSIZE_SKIPS": skips.name, "ASSIZE_TESTS": str(CACHE)}
-            process.install(claim.kits if claim else [])
-            results = rust_tests.run(claim, claims, env, deadline) if not claim or claim.tests else []
-            self.results += results
-            skipped = sorted(set(skips.read().splitlines()))
-            self.skips += skipped
-            if failed := [result.suite for result in results if result.failed]:
-                raise Failure(f"tests fail in {', '.join(failed)}")
-            bash = ["bash", "-euo", "pipefail", "-c"]
-            if claim and claim.run and (code := process.run([*bash, claim.run], deadline, env)):
+            try:
+                yield {"ASSIZE_SKIPS": skips.name, "ASSIZE_TESTS": str(CACHE)}
+            finally:
+                skipped += sorted(set(skips.read().splitlines()))
+                self.skips += skipped
+
+    def run_command(self, claim: Claim, command: str, env: dict[str, str]) -> Result:
+        # Any other claim runs alone and can take hours, so it shows its progress.
+        if not claim.group:
+            if code := process.run([*BASH, command], self.deadline, env):
                 raise Failure(f"its command exits with {code}")
-            return skipped
+            return Result(claim.name, 0, "", has_failed=False)
+
+        name = claim.name if len(claim.commands) == 1 else f"{claim.name} {command.split()[-1]}"
+        result = logs.run(name, [*BASH, command], self.deadline, env)
+        if not result.tests:
+            outcome = "FAILED" if result.has_failed else "ok"
+            result.tests.append(Test("(the whole command)", outcome, result.seconds, seconds=result.seconds))
+        result.print()
+        return result
+
+    def add(self, results: list[Result]) -> None:
+        self.results += results
+        if failed := [result.name for result in results if result.failed]:
+            raise Failure(f"tests fail in {', '.join(failed)}")
+
+    def print_slowest(self) -> None:
+        tests = [(test, result.name) for result in self.results for test in result.tests]
+        tests.sort(key=lambda entry: -entry[0].seconds)
+        if tests:
+            print("\nslowest tests:")
+        for test, suite in tests[:SLOWEST_TESTS]:
+            print(f"  {test.seconds:5.0f} s  {suite:26} {test.name}")
 
     def print_total(self) -> None:
         passed = sum(result.passed for result in self.results)
         failed = sum(result.failed for result in self.results)
-        print(f"{passed} passed, {failed} failed")
+        if passed or failed:
+            print(f"{passed} passed, {failed} failed")
 
 
 def provide_assize(work: Path, deadline: float | None = None) -> None:

@@ -25,13 +25,13 @@ class Claim:
     name: str
     about: str = ""
     group: bool = False
-    tests: list[str] = field(default_factory=list)
-    run: str = ""
+    run: str | list[str] = field(default_factory=list)
     env: dict[str, str] = field(default_factory=dict)
     kits: list[str] = field(default_factory=list)
     needs: list[str] = field(default_factory=list)
     inputs: list[str] = field(default_factory=list)
     paths: list[str] = field(default_factory=list)
+    compiler: dict[str, str] = field(default_factory=dict)
     # For a package, the directory of the store in which it is built.
     store: str = ""
     # For a twin, the name of its row in `tasks.toml`.
@@ -41,9 +41,14 @@ class Claim:
     def has_key(self) -> bool:
         return bool(self.store or self.twin or self.inputs)
 
-    def patterns(self, suite: str) -> list[str]:
-        """Returns the entries of `tests` that name single tests of a suite."""
-        return [entry for entry in self.tests if entry.startswith(f"{suite}::")]
+    @property
+    def commands(self) -> list[str]:
+        return [self.run] if isinstance(self.run, str) else self.run
+
+    @property
+    def reason(self) -> str:
+        """The text with which the claim's Rust tests are ignored."""
+        return f"run `.ci/{'test' if self.group else 'prove'} {self.name}`"
 
 
 class Claims:
@@ -90,3 +95,7 @@ class Claims:
         shared = [tasks["kinds"][kind] for kind in row.get("kinds", [])]
         suite = self.read(f"{TWINS}/suites.toml").get(claim.twin)
         return hashlib.sha256(json.dumps([outputs, row, shared, suite], sort_keys=True).encode()).hexdigest()[:16]
+
+
+def git(*arguments: str) -> str:
+    return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True)

@@ -7,7 +7,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import IO
 
@@ -29,17 +29,20 @@ def run(
     cwd: Path = ROOT,
     stdout: IO[bytes] | None = None,
     stderr: IO[bytes] | None = None,
+    meanwhile: Callable[[], None] = lambda: None,
 ) -> int:
-    """Returns the exit code. `deadline` is a time of `time.monotonic`."""
+    """Returns the exit code. `deadline` is a time of `time.monotonic`. Calls `meanwhile` regularly until then."""
     child = subprocess.Popen(command, cwd=cwd, env=os.environ | (env or {}), stdin=subprocess.DEVNULL,
                              stdout=stdout, stderr=stderr, start_new_session=True)
     try:
         while not _interrupted.is_set():
             with contextlib.suppress(subprocess.TimeoutExpired):
                 return child.wait(POLL_SECONDS)
+            meanwhile()
             if deadline and time.monotonic() > deadline:
                 raise Failure("the time is up")
-        raise Failure("the run is interrupted")
+        # An interruption is no failure of the claim, so it must leave the table as it is.
+        raise SystemExit(1)
     finally:
         _stop(child)
 

@@ -1,18 +1,21 @@
-"""Divides the workspace's tests among the claims, and runs those of one."""
+"""Finds, compiles and runs the Rust tests of the first tier or of a claim.
+
+A test belongs to the claim whose command is the reason of its attribute `ignore`, and otherwise to the first tier.
+"""
 
 import json
 import re
 import subprocess
 import tempfile
-import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 
+import logs
 import process
 from claims import ROOT, Claim, Failure
+from logs import Result
 
 # With `--workspace`, all crates keep the features of `cargo run -p cli`, so none is compiled again.
 CARGO_TEST = ["cargo", "test", "--locked", "--workspace"]
@@ -29,37 +32,62 @@ TIMED_SUITES = {"cli/hostile", "eval/hostile_jsonnet"}
 class Suite:
     """Tests that run in one process: a whole test program, or one module of a program `tests/FOLDER/main.rs`."""
 
-    # `CRATE/TEST` or `CRATE/lib`.
+    # A whole program keeps its name, and a module is called `FOLDER/MODULE`.
+    name: str
+    # `CRATE/TEST`, `CRATE/lib` or `CRATE/bin`.
     program: str
     # The option with which Cargo compiles the program.
     option: str
+    # The directory of the suite's modules. A file of the same name belongs to the suite too.
+    source: Path
     # `MODULE::`, or nothing for a whole program.
     prefix: str = ""
 
+    def has_file(self, file: Path) -> bool:
+        return file.with_suffix("").is_relative_to(self.source)
+
 
 @dataclass
-class Result:
+class Program:
+    executable: str
+    # The directory of the program's crate.
+    directory: Path
+
+
+@dataclass
+class Call:
+    """A command that runs some tests of a suite."""
+
     suite: str
-    seconds: float
-    passed: int
-    failed: int
+    command: list[str]
+    directory: Path
+
+    def run(self, env: dict[str, str], deadline: float | None) -> Result:
+        variables = env | {"ASSIZE_TEST_STRICT": "1", "CARGO_MANIFEST_DIR": str(self.directory)}
+        return logs.run(self.suite, self.command, deadline, variables, self.directory)
 
 
-def find_suites() -> dict[str, Suite]:
-    """A whole program keeps its name, and a module is called `FOLDER/MODULE`."""
+def name_program(crate: str, target: dict[str, Any]) -> str:
+    """An executable and a test program can have the same name, so only test programs keep theirs."""
+    [kind] = target["kind"]
+    return f"{crate}/{target['name'] if kind == 'test' else kind}"
+
+
+def find_suites() -> list[Suite]:
     metadata = subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version=1"], cwd=ROOT)
-    suites = {DOCS: Suite(DOCS, "--lib")}
+    suites = []
     for crate in json.loads(metadata)["packages"]:
         for target in (target for target in crate["targets"] if target["test"]):
             [kind] = target["kind"]
-            program = f"{crate['name']}/{'lib' if kind == 'lib' else target['name']}"
+            program = name_program(crate["name"], target)
             option = "--lib" if kind == "lib" else f"--{kind}={target['name']}"
-            source = Path(target["src_path"]).resolve()
-            if source == ROOT / "tests" / target["name"] / "main.rs":
-                for module in read_modules(source):
-                    suites[f"{target['name']}/{module}"] = Suite(program, option, f"{module}::")
+            root = Path(target["src_path"]).resolve()
+            source = root.parent if root.stem in ("lib", "main") else root.with_suffix("")
+            if source == ROOT / "tests" / target["name"]:
+                suites += [Suite(f"{target['name']}/{module}", program, option, source / module, f"{module}::")
+                           for module in read_modules(root)]
             else:
-                suites[program] = Suite(program, option)
+                suites.append(Suite(program, program, option, source))
     return suites
 
 
@@ -70,6 +98,20 @@ def read_modules(source: Path) -> list[str]:
     if declaration.sub("", code).strip():
         raise Failure(f"{source} may only have lines of the form `mod NAME;`")
     return declaration.findall(code)
+
+
+def find_suites_of(claim: Claim) -> list[Suite]:
+    """Searches the sources, so that the other programs need not be compiled."""
+    search = ["git", "grep", "--untracked", "-lzF", f'"{claim.reason}"', "--", "*.rs"]
+    found = subprocess.run(search, cwd=ROOT, stdout=subprocess.PIPE, text=True)
+    if found.returncode > 1:
+        raise Failure("Git cannot search the sources")
+
+    files = [ROOT / name for name in found.stdout.split("\0") if name]
+    suites = find_suites() if files else []
+    if lost := [file for file in files if not any(suite.has_file(file) for suite in suites)]:
+        raise Failure(f"{lost[0]} has tests of {claim.name}, but belongs to no suite")
+    return [suite for suite in suites if any(map(suite.has_file, files))]
 
 
 def cargo(command: list[str], deadline: float | None) -> list[dict[str, Any]]:
@@ -85,87 +127,80 @@ def compile_assize(deadline: float | None) -> str:
     return str(cargo(["cargo", "build", "--locked", "-p", "cli"], deadline)[0]["executable"])
 
 
-def compile_programs(options: list[str], deadline: float | None) -> dict[str, tuple[list[str], Path]]:
-    """Returns the command and the directory of each program."""
-    compiled = {DOCS: ([*CARGO_TEST, "--doc", "--no-fail-fast"], ROOT)}
-    for message in cargo([*CARGO_TEST, "--no-run", *options], deadline):
+def compile_programs(suites: list[Suite], deadline: float | None) -> dict[str, Program]:
+    options = sorted({suite.option for suite in suites})
+    programs = {}
+    for message in cargo([*CARGO_TEST, "--no-run", *options], deadline) if options else []:
         if message["profile"]["test"]:
             # The id ends with `/NAME#VERSION`, or with `#NAME@VERSION`.
             crate = re.split("[/#@]", message["package_id"])[-2]
-            target = "lib" if message["target"]["kind"] == ["lib"] else message["target"]["name"]
-            compiled[f"{crate}/{target}"] = [message["executable"]], Path(message["manifest_path"]).parent
-    return compiled
+            directory = Path(message["manifest_path"]).parent
+            programs[name_program(crate, message["target"])] = Program(message["executable"], directory)
+    return programs
 
 
-def select(suite: str, tests: list[str], owner: Claim | None, claims: list[Claim]) -> tuple[list[str], list[str]]:
-    """Returns the tests that `owner` names with patterns, and those that it has as the rest of the suite.
+def list_tests(executable: str, prefix: str, *options: str) -> list[str]:
+    listed = subprocess.check_output([executable, "--list", "--format=terse", *options], text=True)
+    return re.findall(rf"^({prefix}.*): test$", listed, re.M)
 
-    The rest belongs to the claim that names the whole suite, and otherwise to the first tier, which is `None`.
-    """
-    named, taken = set(), set()
+
+def list_ignored(executable: str, prefix: str, reason: str) -> list[str]:
+    """Returns the tests that are ignored for this reason. Only a run that passes over them prints the reasons."""
+    ignored = list_tests(executable, prefix, "--ignored")
+    if not ignored:
+        return []
+
+    reader = logs.Reader()
+    reader.feed(subprocess.check_output([executable, "--exact", *ignored], text=True), 0)
+    return [test.name for test in reader.tests if test.reason == reason]
+
+
+def plan(claims: list[Claim], deadline: float | None) -> dict[str, list[Call]]:
+    """Compiles the tests of several claims in one step, and returns the calls of each claim."""
+    suites = {claim.name: find_suites_of(claim) for claim in claims}
+    programs = compile_programs([suite for own in suites.values() for suite in own], deadline)
+
+    calls: dict[str, list[Call]] = {claim.name: [] for claim in claims}
     for claim in claims:
-        for pattern in claim.patterns(suite):
-            matches = {test for test in tests if fnmatchcase(f"{suite}::{test}", pattern)}
-            if not matches:
-                raise Failure(f"no test matches `{pattern}` of {claim.name}")
-            taken |= matches
-            named |= matches if claim is owner else set()
-    return sorted(named), sorted(set(tests) - taken) if has_rest(suite, owner, claims) else []
+        for suite in suites[claim.name]:
+            program = programs[suite.program]
+            if tests := list_ignored(program.executable, suite.prefix, claim.reason):
+                command = [program.executable, "--ignored", "--exact", *tests]
+                calls[claim.name].append(Call(suite.name, command, program.directory))
+    return calls
 
 
-def has_rest(suite: str, owner: Claim | None, claims: list[Claim]) -> bool:
-    return suite in owner.tests if owner else not any(suite in claim.tests for claim in claims)
-
-
-def plan_calls(name: str, prefix: str, command: list[str], owner: Claim | None, claims: list[Claim]) -> list[list[str]]:
-    """Returns the calls of a test program that run the tests which `owner` has in the suite `name`."""
-    # Programs with a harness of their own cannot list their tests, and no pattern divides them.
-    if not prefix and not any(claim.patterns(name) for claim in claims):
-        return [command]
-    listed = subprocess.check_output([*command, "--list", "--format=terse"], text=True)
-    named, rest = select(name, re.findall(rf"^{prefix}(.*): test$", listed, re.M), owner, claims)
-    parts = [(["--include-ignored"], named), ([], rest)]
-    return [[*command, *options, "--exact", *(prefix + test for test in tests)] for options, tests in parts if tests]
-
-
-def run(owner: Claim | None, claims: list[Claim], env: dict[str, str], deadline: float | None = None) -> list[Result]:
-    """Runs the tests of `owner`. Prints one line for each suite, and the whole output of those that fail."""
+def run_first_tier(claims: list[Claim], env: dict[str, str]) -> list[Result]:
+    """Runs the same tests as `cargo test --workspace`, but several suites at once."""
     suites = find_suites()
-    if unknown := {entry.partition("::")[0] for claim in claims for entry in claim.tests} - suites.keys():
-        raise Failure(f"tests/proofs.toml names suites that do not exist: {' '.join(unknown)}")
-    if unknown := TIMED_SUITES - suites.keys():
+    if unknown := TIMED_SUITES - {suite.name for suite in suites}:
         raise Failure(f"`TIMED_SUITES` names suites that do not exist: {' '.join(unknown)}")
-    chosen = [name for name in suites if has_rest(name, owner, claims) or (owner and owner.patterns(name))]
-    compiled = compile_programs(sorted({suites[name].option for name in chosen}), deadline)
+    programs = compile_programs(suites, None)
 
-    def run_suite(name: str) -> Result:
-        command, directory = compiled[suites[name].program]
-        calls = plan_calls(name, suites[name].prefix, command, owner, claims)
-        variables = env | {"ASSIZE_TEST_STRICT": "1"}
-        # Cargo runs the examples itself. With this variable, it would compile ring and all its users again.
-        if name != DOCS:
-            variables["CARGO_MANIFEST_DIR"] = str(directory)
+    def run_examples() -> Result:
+        result = logs.run(DOCS, [*CARGO_TEST, "--doc", "--no-fail-fast"], None, env)
+        result.print()
+        return result
 
-        start = time.monotonic()
-        with tempfile.TemporaryFile() as log:
-            codes = [process.run(call, deadline, variables, directory, log, log) for call in calls]
-            log.seek(0)
-            return report(name, time.monotonic() - start, any(codes), log.read().decode(errors="replace"))
+    def run_suite(suite: Suite) -> Result:
+        program = programs[suite.program]
+        selection = ["--exact", suite.prefix, *list_tests(program.executable, suite.prefix)] if suite.prefix else []
+        result = Call(suite.name, [program.executable, *selection], program.directory).run(env, None)
+        refuse_forgotten(result, claims)
+        result.print()
+        return result
 
-    # The suites of a claim share servers and persistent stores, so they run in turn.
-    parallel = [] if owner else [name for name in chosen if name not in TIMED_SUITES]
     with ThreadPoolExecutor(PARALLEL_SUITES_MAX) as pool:
-        results = list(pool.map(run_suite, parallel))
-    return results + [run_suite(name) for name in chosen if name not in parallel]
+        examples = pool.submit(run_examples)
+        results = list(pool.map(run_suite, [suite for suite in suites if suite.name not in TIMED_SUITES]))
+    return [examples.result(), *results, *(run_suite(suite) for suite in suites if suite.name in TIMED_SUITES)]
 
 
-def report(suite: str, seconds: float, has_failed: bool, output: str) -> Result:
-    totals = re.findall(r"^test result: \w+\. (\d+) passed; (\d+) failed", output, re.M)
-    passed = sum(int(n) for n, _ in totals) if totals else len(re.findall(r"^test .* \.\.\. ok", output, re.M))
-    forgotten = [] if suite == DOCS else re.findall(r"^test (.*) \.\.\. ignored", output, re.M)
-    failed = max(sum(int(n) for _, n in totals), has_failed) + len(forgotten)
-    lines = [output] if has_failed else []
-    lines += [f"error: `{test}` is ignored, and tests/proofs.toml lacks it" for test in forgotten]
-    lines.append(f"{'FAILED' if failed else 'ok':6} {suite:26} {passed:4} tests {seconds:6.1f} s")
-    print("".join(f"{line}\n" for line in lines), end="", flush=True)
-    return Result(suite, seconds, passed, failed)
+def refuse_forgotten(result: Result, claims: list[Claim]) -> None:
+    """Turns an ignored test into a failure if no claim would run it."""
+    reasons = {claim.reason for claim in claims}
+    for test in result.tests:
+        if test.outcome == "ignored" and test.reason not in reasons:
+            test.outcome = "forgotten"
+            result.output += (f"error: `{test.name}` is ignored, but names no claim of tests/proofs.toml\n"
+                              'hint: write its command, as in #[ignore = "run `.ci/test tests/groups`"]\n')

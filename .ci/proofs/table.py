@@ -5,6 +5,9 @@ import os
 from dataclasses import astuple, dataclass
 from pathlib import Path
 
+from claims import ROOT
+
+PATH = ROOT / "tests/proved.txt"
 HEADER = """\
 # `.ci/prove` writes this table. docs/contributing/proofs.md describes it.
 # `ok` holds for the commit in its row, not for later ones. `.ci/prove --list` names the rows that are outdated."""

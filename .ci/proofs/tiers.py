@@ -1,4 +1,7 @@
-"""Runs the tests that need no further tools. With --all, also installs the tools of all groups, and runs those."""
+"""Runs the tests that need no further tools. With --all, also installs the tools of all groups, and runs those.
+
+Groups run side by side. To record their results, run `.ci/prove 'tests/*'` instead.
+"""
 
 import argparse
 import os
@@ -6,9 +9,32 @@ import sys
 import tempfile
 from pathlib import Path
 
+import groups
 import process
+import table
 from attempt import Tally, provide_assize
 from claims import Claim, Claims, Failure
+
+
+def run_groups(wanted: list[Claim], claims: list[Claim], tally: Tally) -> list[str]:
+    """Returns the failures."""
+    failures: dict[str, str] = {}
+
+    def attempt(group: Claim) -> None:
+        try:
+            if missing := failures.keys() & group.needs:
+                raise Failure(f"it needs {min(missing)}")
+            tally.attempt(group)
+        except Failure as failure:
+            failures[group.name] = str(failure)
+
+    ordered = groups.longest_first(wanted, table.read(table.PATH))
+    ordered = groups.with_needs(ordered, {claim.name: claim for claim in claims})
+    with tempfile.TemporaryDirectory() as work:
+        provide_assize(Path(work))
+        tally.prepare(ordered)
+        groups.run(ordered, attempt)
+    return [f"{name}: {failure}" for name, failure in failures.items()]
 
 
 def main() -> None:
@@ -18,36 +44,35 @@ def main() -> None:
     options = parser.parse_args()
     process.exit_on_signals()
     claims = Claims().written
-    groups = [claim for claim in claims if claim.group]
-    if unknown := set(options.names) - {group.name for group in groups}:
-        parser.error(f"unknown group `{min(unknown)}`; choose from {' '.join(group.name for group in groups)}")
+    known = {claim.name: claim for claim in claims if claim.group}
+    if unknown := set(options.names) - known.keys():
+        parser.error(f"unknown group `{min(unknown)}`; choose from {' '.join(known)}")
 
-    wanted = [group for group in groups if options.all or group.name in options.names]
-    chosen: list[Claim | None] = [*wanted] if options.names else [None, *wanted]
+    wanted = [group for group in known.values() if options.all or group.name in options.names]
     tally = Tally()
     failures = []
-    with tempfile.TemporaryDirectory() as work:
-        for claim in chosen:
-            try:
-                if claim in wanted[:1]:
-                    provide_assize(Path(work))
-                tally.attempt(claim, claims)
-            except Failure as failure:
-                failures.append(f"error: {claim.name + ': ' if claim else ''}{failure}")
+    try:
+        if not options.names:
+            tally.attempt_first_tier(claims)
+    except Failure as failure:
+        failures.append(str(failure))
+    try:
+        if wanted:
+            failures += run_groups(wanted, claims, tally)
+    except Failure as failure:
+        failures.append(str(failure))
 
-    if slowest := sorted(tally.results, key=lambda result: -result.seconds)[:10]:
-        print("\nslowest:", ", ".join(f"{result.suite} {result.seconds:.0f} s" for result in slowest))
+    tally.print_slowest()
     if not wanted:
         print("\nleft out; `.ci/test --all` runs these groups, and `.ci/test NAME` one of them:")
-        print(*(f"  {group.name:22} {group.about}" for group in groups), sep="\n")
+        print(*(f"  {group.name:22} {group.about}" for group in known.values()), sep="\n")
         print("\n`.ci/prove --list` has the larger claims: packages, compilers, twins, other systems and artefacts")
     for skip in tally.skips:
         print(f"skipped: {skip}")
     if tally.skips and os.environ.get("CI"):
-        failures.append("error: CI must skip no test")
-    if tally.results:
-        tally.print_total()
-    sys.exit("\n".join(failures) or None)
+        failures.append("CI must skip no test")
+    tally.print_total()
+    sys.exit("\n".join(f"error: {failure}" for failure in failures) or None)
 
 
 main()

@@ -97,7 +97,7 @@ def main(work: Path) -> bool:
     changed = [claim for claim in claims if (now := inputs(claim)) is None or now != state["inputs"][claim.name]]
     if changed:
         process.run([".ci/prove", *(claim.name for claim in changed)], None, {})
-    rows = table.read(ROOT / "tests/proved.txt")
+    rows = table.read(table.PATH)
     passed = [claim.name for claim in changed
               if (row := rows.get(claim.name)) and (row.result, row.key) == ("ok", inputs(claim))]
     failed = [claim.name for claim in changed if claim.name not in passed]

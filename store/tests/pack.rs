@@ -95,6 +95,7 @@ fn odd_tree(root: &Path) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn packed_bytes_match_nix() {
     let temp = tempfile::tempdir().unwrap();
     let root = temp.path().join("tree");

@@ -844,6 +844,7 @@ fn invalid_configuration_is_refused() {
 
 /// Also compares a sparse file of more than 4 GiB.
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn archives_equal_those_of_nix() {
     let sandbox = sandbox("a: 1");
     let found = std::process::Command::new("nix-store").arg("--version").output();

@@ -93,6 +93,7 @@ fn spin(sandbox: &Sandbox) -> Background {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn commands_work_during_endless_build() {
     let machine = machine();
     let sandbox = &machine.sandbox;
@@ -122,6 +123,7 @@ fn commands_work_during_endless_build() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn concurrent_builds_execute_and_sign_each_action_once() {
     let machine = machine();
     let builds: Vec<_> = (0..4).map(|_| Background::start(&machine.sandbox, &["build"])).collect();
@@ -135,6 +137,7 @@ fn concurrent_builds_execute_and_sign_each_action_once() {
 
 /// The build and each of the downloads start their own temporary node.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn downloads_and_new_node_work_beside_temporary_node() {
     let alice = machine();
     alice.sandbox.ok(["build", "a", "b", "c"]);
@@ -157,6 +160,7 @@ fn downloads_and_new_node_work_beside_temporary_node() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn report_contains_verifiable_evidence() {
     let sandbox = Sandbox::new(ASSIZE);
     sandbox.ok(["demo", "--keep", "kept"]);
@@ -177,6 +181,7 @@ fn report_contains_verifiable_evidence() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn pasted_hints_work_in_other_directory() {
     let machine = machine();
     let sandbox = &machine.sandbox;
@@ -198,6 +203,7 @@ fn page(name: &str) -> String {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn first_example_of_fetch_is_valid() {
     let sandbox = Sandbox::new(ASSIZE);
     sandbox.write("build.jsonnet", manual::blocks(&page("fetching.md"), "jsonnet")[0]);
@@ -205,6 +211,7 @@ fn first_example_of_fetch_is_valid() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn exported_action_includes_outputs() {
     let sandbox = &machine().sandbox;
     let built = sandbox.json(&["build", "a"]);
@@ -221,6 +228,7 @@ fn get(sandbox: &Sandbox, path: &str) -> String {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn monitoring_shows_equivocation_of_own_key() {
     let machine = machine();
     let sandbox = &machine.sandbox;
@@ -245,6 +253,7 @@ fn monitoring_shows_equivocation_of_own_key() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn bash_completes_packages_and_names() {
     let sandbox = &machine().sandbox;
     sandbox.write("other.jsonnet", "{ sets: { primes: {} }, 's$(reboot)': {} }");
@@ -272,6 +281,7 @@ fn bash_completes_packages_and_names() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn commands_in_operating_manual_work() {
     let people = ["m1", "m2", "alice"];
     let machines = people.map(|_| machine());

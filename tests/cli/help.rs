@@ -170,6 +170,7 @@ fn dispute_package(home: &Path) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn examples_in_help_texts_succeed() {
     let shell = Shell::new();
     let mut examples = Vec::new();

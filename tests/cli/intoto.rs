@@ -92,6 +92,7 @@ fn payload(envelope: &Value) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn independent_tools_verify_envelope() {
     let sandbox = sandbox();
     let hex =
@@ -128,6 +129,7 @@ fn independent_tools_verify_envelope() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn independent_tools_reject_modified_envelopes() {
     let sandbox = sandbox();
     sandbox.build("a");

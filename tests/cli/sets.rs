@@ -42,6 +42,7 @@ fn serve(sandbox: &Sandbox, name: &str, build: &str) {
 const FORGET: &str = "rm -r $ASSIZE_CACHE/trees";
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn archive_is_pinned_until_update() {
     let sandbox = project("{ a: import '@a' }");
     sandbox.fails(&["eval"], 3, &["no package set `a`", "assize add"]);
@@ -67,6 +68,7 @@ fn archive_is_pinned_until_update() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn sets_see_only_their_own_files_and_sets() {
     let sandbox = project("import '@a'");
     serve(&sandbox, "inner", "'inner'");
@@ -95,6 +97,7 @@ fn sets_see_only_their_own_files_and_sets() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn branches_move_and_tags_stay() {
     let sandbox = project("{ both: (import '@head') + (import '@tag') }");
     // A forge serves the output of these Git commands.
@@ -115,6 +118,7 @@ fn branches_move_and_tags_stay() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn registry_packages_are_sets() {
     let sandbox =
         project("[importstr '@a/package.json', importstr '@b/six.py', importstr '@c/Cargo.toml']");
@@ -125,6 +129,7 @@ fn registry_packages_are_sets() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn update_moves_debian_sources_to_the_stable_release() {
     let sandbox = project(
         "{ version:: '1.9', src: (import 'assize.libsonnet').fetch({
@@ -147,6 +152,7 @@ fn update_moves_debian_sources_to_the_stable_release() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn update_rewrites_versions_and_hashes_of_fetches() {
     let hash = |n: char| format!("sha256-{n}{}=", "A".repeat(42));
     let [a, b, c, d, e] = ['a', 'b', 'c', 'd', 'e'].map(hash);
@@ -173,6 +179,7 @@ fn update_rewrites_versions_and_hashes_of_fetches() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn manual_has_documented_output() {
     let page = fs::read_to_string(repository().join("docs/packaging/sets.md")).unwrap();
     let sandbox = project(&manual::blocks(&page, "jsonnet").concat());

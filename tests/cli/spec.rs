@@ -30,6 +30,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[tokio::test]
+#[ignore = "run `.ci/test tests/peers`"]
 async fn worked_example_is_what_the_program_computes() {
     let example = worked_example();
     let value = |name: &str| example.get(name).unwrap_or_else(|| panic!("no value `{name}`"));
@@ -103,6 +104,7 @@ fn expected_trace(calls: &str, action: &ActionId) -> Trace {
 
 /// The transcripts were computed from the specification alone, without executing anything.
 #[tokio::test]
+#[ignore = "run `.ci/test tests/peers`"]
 async fn executions_have_expected_transcripts() {
     let vectors = repository().join("tests/vectors");
     let home = tempfile::tempdir().expect("a temporary directory");
@@ -148,6 +150,7 @@ async fn executions_have_expected_transcripts() {
 /// specification, one mistake at a time. Each mistake must change the result of at least one
 /// vector.
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn vectors_expose_misreadings() {
     let mut command = Command::new(python());
     command.arg("-B").arg(repository().join("tests/spec/reader"));
@@ -161,6 +164,7 @@ fn vectors_expose_misreadings() {
 
 /// An independent validator checks the vectors. This also proves that the grammar is valid CDDL.
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn grammar_describes_all_vectors() {
     let tests = repository().join("tests");
     let mut command = Command::new(python());

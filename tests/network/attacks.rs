@@ -523,6 +523,7 @@ async fn attack_with_packages(victim: &Victim) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "run `.ci/test tests/attacks`"]
 async fn attacked_node_stays_within_limits() {
     let victim = Victim::start();
     victim.check_service().await;

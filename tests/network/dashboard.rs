@@ -145,6 +145,7 @@ fn action(machine: &Machine, attribute: &str) -> ActionId {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 #[allow(clippy::too_many_lines, reason = "one visit checks all pages")]
 fn browser_shows_all_pages_without_errors() {
     let ([_alice, _mallory, carol], hostile_action) = machines_with_disputes();
@@ -239,6 +240,7 @@ fn browser_shows_all_pages_without_errors() {
 
 /// Requests without the token, and requests from other sites, are rejected.
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn unauthorized_requests_are_refused() {
     let machine = Machine::new(ASSIZE).start();
     let asker = HttpClient::new(&machine);
@@ -306,6 +308,7 @@ fn unauthorized_requests_are_refused() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn equivocation_is_a_disagreement_and_a_health_problem() {
     let machine = Machine::new(ASSIZE);
     machine.sandbox.build("a");
@@ -319,6 +322,7 @@ fn equivocation_is_a_disagreement_and_a_health_problem() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn dashboard_without_node_is_reused_and_frees_the_store() {
     let machine = Machine::new(ASSIZE);
     machine.sandbox.build("a");

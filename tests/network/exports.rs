@@ -45,6 +45,7 @@ fn statement(club: &Club, export: &str) -> Value {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn manual_commands_have_documented_output() {
     let manual = fs::read_to_string(repository().join("docs/guides/evidence.md")).unwrap();
     // The group's package stands for jq, but Erin's filters need the real one.
@@ -67,6 +68,7 @@ fn manual_commands_have_documented_output() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn documents_match_their_grammar_and_bare_envelopes_are_verified() {
     let club = club();
     club.sandbox.write("check.py", CHECK_FORMATS);
@@ -86,6 +88,7 @@ fn documents_match_their_grammar_and_bare_envelopes_are_verified() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn name_file_and_command_give_the_whole_graph() {
     let club = club();
     let by_name = statement(&club, "--provenance app");
@@ -114,6 +117,7 @@ fn name_file_and_command_give_the_whole_graph() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn levels_count_only_the_builders_of_all_steps() {
     let club = club();
     let levels = |target| {
@@ -139,6 +143,7 @@ fn levels_count_only_the_builders_of_all_steps() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn dispute_is_not_signed_and_tolerated_dissent_is_named() {
     let club = club();
     club.lie("carol");
@@ -152,6 +157,7 @@ fn dispute_is_not_signed_and_tolerated_dissent_is_named() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn mirror_cannot_replace_an_envelope() {
     let club = club();
     club.ok(&format!(
@@ -178,6 +184,7 @@ fn mirror_cannot_replace_an_envelope() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn job_without_a_disk_writes_its_envelopes() {
     let club = Club::new(Host::nginx(""));
     club.ok("change club --as alice --member ci=$(alice push $DEST/ci --key-file ci.key --new) --packages set --mirror $URL/{alice,ci}
@@ -190,6 +197,7 @@ fn job_without_a_disk_writes_its_envelopes() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn light_client_exports_without_the_whole_feeds() {
     let club = Club::new(Host::nginx(""));
     let carol = club.found().machine("carol");
@@ -203,6 +211,7 @@ fn light_client_exports_without_the_whole_feeds() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn name_stands_for_the_current_key_and_old_envelopes_name_theirs() {
     let club = club();
     club.ok("old=$(bob key show); bob key rotate; push bob
@@ -213,6 +222,7 @@ fn name_stands_for_the_current_key_and_old_envelopes_name_theirs() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn installed_program_is_exported_after_the_cache_is_lost() {
     let club = club();
     club.ok("mkdir empty; cache=$PWD/empty dave attest export --summary app -o out")
@@ -233,6 +243,7 @@ local object = assize.run({
 }) }";
 
 #[test]
+#[ignore = "run `.ci/test tests/exports`"]
 fn file_of_an_own_project_leads_to_its_downloads_and_compilers() {
     let club = Club::new(Host::nginx(""));
     club.ok(&format!(

@@ -66,6 +66,7 @@ fn two_of_three_votes_allow_download() {
 /// A clock skew of one day has no effect, because feeds are ordered by sequence number
 /// and timeouts use the monotonic clock.
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn wrong_clocks_do_not_prevent_downloads() {
     let library =
         libfaketime().expect("this test needs `libfaketime`, which `.ci/setup shell` installs");

@@ -135,6 +135,7 @@ fn own_copy_of_a_package_is_compared_with_that_of_the_group() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn package_whose_recipe_reads_an_output_is_judged_without_an_installation() {
     let club = Club::new(Host::plain());
     club.found().ok("join dave");
@@ -151,6 +152,7 @@ fn dissent_about_an_output_that_a_recipe_reads_concerns_its_package() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn packages_in_one_attribute_have_their_own_names_and_verdicts() {
     let club = Club::new(Host::plain());
     club.ok("sed -i \"s/^  plan::/  tools: { x: write('one', 'x'), y: write('two', 'y') },\\n&/\" set/build.jsonnet");
@@ -165,6 +167,7 @@ fn packages_in_one_attribute_have_their_own_names_and_verdicts() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn pages_show_packages_and_standings() {
     let club = club_with_user();
     lie_about_step(&club);

@@ -258,6 +258,7 @@ async fn wait_until(description: &str, condition: impl Fn() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "run `.ci/test tests/attacks`"]
 #[allow(clippy::too_many_lines, reason = "each step needs the earlier ones")]
 async fn hostile_nodes_do_not_stop_replication() {
     let key = SigningKey::from_bytes(&[7; 32]);
@@ -448,6 +449,7 @@ fn record_build(store: &Store, source: &[u8]) -> (Action, Realisation) {
 /// A peer that knows all ids and hashes still cannot retrieve any part of a private build. If the
 /// peer signs a statement about the build, it learns the owner's vote, but still gets no data.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "run `.ci/test tests/attacks`"]
 async fn unknown_peer_gets_only_shared_builds() {
     let node = LocalNode::start(&[], &[]).await;
     let mut peer = UnknownPeer::connect(&node).await;
@@ -492,6 +494,7 @@ async fn unknown_peer_gets_only_shared_builds() {
 /// Two owners built the same private project, and each received a statement from the other. Their
 /// outputs stay private. Actions from peers cannot be used to copy private archives.
 #[test]
+#[ignore = "run `.ci/test tests/attacks`"]
 fn proofs_share_nothing() {
     let home = tempfile::tempdir().unwrap();
     let store = std::sync::Arc::new(Store::open(home.path(), |_| false).unwrap());
@@ -518,6 +521,7 @@ fn proofs_share_nothing() {
 
 /// With `peersOnly`, a node connects to its configured peers and refuses all other nodes.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "run `.ci/test tests/attacks`"]
 async fn private_network_refuses_unknown_nodes() {
     let peer = LocalNode::start(&[], &[]).await;
     let config = Config { peers_only: true, ..Config::default() };

@@ -64,6 +64,7 @@ impl Peer {
 
 /// The peer can identify the node, and receives gossip signed by the node's owner.
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn js_libp2p_peer_receives_new_attestation() {
     let machine = Machine::new(env!("CARGO_BIN_EXE_assize"));
     // Create the key before the node starts, because a node publishes statements by its own key

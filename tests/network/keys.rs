@@ -75,6 +75,7 @@ fn assert_unsigned(machine: &Machine, args: &str, reason: &str) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn restored_key_waits_for_peer_and_continues_its_feed() {
     let (alice, mut bob) = alice_and_bob();
     sh(&alice, "$0 build a; $0 key backup backup; $0 build b");
@@ -96,6 +97,7 @@ fn restored_key_waits_for_peer_and_continues_its_feed() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn copy_of_store_continues_its_feed() {
     let (alice, bob) = alice_and_bob();
     sh(&alice, "$0 build a; cp -a $ASSIZE_HOME copy; $0 build b");
@@ -118,6 +120,7 @@ fn roll_back(alice: &Machine, bob: &Machine) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn snapshot_without_reboot_signs_no_second_entry() {
     let (alice, bob) = alice_and_bob();
     roll_back(&alice, &bob);
@@ -128,6 +131,7 @@ fn snapshot_without_reboot_signs_no_second_entry() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn rebooted_server_gets_its_feed_from_nodes_that_call_it() {
     let mut alice = machine().start();
     let bob = machine();
@@ -148,6 +152,7 @@ fn rebooted_server_gets_its_feed_from_nodes_that_call_it() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn original_stops_signing_when_clone_has_signed() {
     let (alice, bob) = alice_and_bob();
     alice.sandbox.build("a");
@@ -171,6 +176,7 @@ fn original_stops_signing_when_clone_has_signed() {
 
 /// The thief has the key from the beginning, and signs a feed of their own starting at entry 0.
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn revocation_keeps_only_entries_of_owner() {
     let [alice, thief, early, late, deceived] = [(); 5].map(|()| machine());
     [&early, &late, &deceived].iter().for_each(|user| user.trust("alice", &alice));
@@ -224,6 +230,7 @@ fn user_with_fresh_policy(alice: &Machine) -> Machine {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn node_keeps_old_votes_fresh_through_other_nodes() {
     let alice = machine();
     build_in_the_past(&alice);
@@ -250,6 +257,7 @@ fn node_keeps_old_votes_fresh_through_other_nodes() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn new_head_does_not_hide_withheld_retraction() {
     let alice = machine();
     build_in_the_past(&alice);
@@ -296,6 +304,7 @@ fn assert_locked(machine: &Machine, command: &str, message: &str) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn encrypted_key_signs_with_passphrase_or_agent() {
     let mut alice = machine();
     let _agent = Agent::start(&mut alice);
@@ -325,6 +334,7 @@ fn encrypted_key_signs_with_passphrase_or_agent() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn key_that_only_agent_has_succeeds_old_key() {
     let mut alice = machine();
     let _agent = Agent::start(&mut alice);
@@ -343,6 +353,7 @@ fn key_that_only_agent_has_succeeds_old_key() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn terminal_does_not_show_passphrase() {
     let alice = machine();
     let mut command = shell(&alice, "exec script -qec \"$0 -q key encrypt\" /dev/null");

@@ -58,6 +58,7 @@ fn threshold_of_admins_changes_the_members() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn users_take_a_new_set_after_its_votes() {
     let club = club();
     club.ok("sed -i s/first/newer/ set/build.jsonnet; change --packages set --delay 1d
@@ -92,6 +93,7 @@ fn set_cannot_imply_permissions() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn site_and_push_never_shorten_a_feed_or_leak_an_archive() {
     let club = club();
     club.ok("alice site public a --no-traces; carol group build b; carol push public; cp public/$(feed carol) longer
@@ -105,6 +107,7 @@ fn site_and_push_never_shorten_a_feed_or_leak_an_archive() {
 
 /// A package that needs no compiler stands in for Lua.
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn guide_for_a_group_of_one_works() {
     let club = Club::new(Host::nginx(""));
     let text = fs::read_to_string(repository().join("docs/guides/start-group.md")).unwrap();
@@ -131,6 +134,7 @@ fn guide_for_a_group_of_one_works() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn commands_of_the_guides_work() {
     let club = Club::new(Host::nginx(""));
     let people = ["alice", "bob", "carol", "dave"];

@@ -126,6 +126,7 @@ fn count(directory: &Path) -> usize {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn site_is_updated_in_place() {
     let Machine { sandbox, .. } = &machine();
     let site = sandbox.project().join("site");
@@ -154,6 +155,7 @@ fn site_is_updated_in_place() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn hidden_sources_stay_private() {
     let Machine { sandbox, .. } = &machine();
     let build = fs::read_to_string(sandbox.project().join("build.jsonnet")).unwrap();
@@ -170,6 +172,7 @@ fn hidden_sources_stay_private() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn site_is_not_its_own_source() {
     let Machine { sandbox, .. } = &machine();
     let build = fs::read_to_string(sandbox.project().join("build.jsonnet")).unwrap();
@@ -180,6 +183,7 @@ fn site_is_not_its_own_source() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn page_is_small() {
     let mut command = Command::new("sh");
     command.args(["-ec", "for file in *; do gzip -9 < $file; done | wc -c"]);
@@ -189,6 +193,7 @@ fn page_is_small() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn node_serves_only_public_files() {
     let machine = machine();
     machine.sandbox.configure("{ share: [] }").ok(["site", "site", "a", "--archives", "none"]);
@@ -239,6 +244,7 @@ fn node_serves_only_public_files() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn visitor_verifies_runs_and_builds() {
     let [alice, bob, mallory] = [(); 3].map(|()| machine());
     let project = alice.sandbox.project();
@@ -279,6 +285,7 @@ fn visitor_verifies_runs_and_builds() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn page_of_a_package_begins_with_its_facts() {
     let Machine { sandbox, .. } = &machine();
     let address = tests::reserve_address();
@@ -312,6 +319,7 @@ fn page_of_a_package_begins_with_its_facts() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn engines_agree_on_generated_guests() {
     const GUESTS: u64 = 40;
     let sandbox = Sandbox::new(ASSIZE);
@@ -424,7 +432,7 @@ fn engines_build_each(store: &str, default: &str, seconds: &str) {
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/whole`"]
 fn set_gives_the_same_results_in_browsers() {
     engines_build_each("set", "numbers hello", "60");
     if chosen_packages().is_some() {
@@ -439,7 +447,7 @@ fn set_gives_the_same_results_in_browsers() {
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/scripts`"]
 fn set_runs_scripts_in_browsers() {
     let sandbox = Sandbox::new(ASSIZE).with_home(&cache().join("set"));
     sandbox.configure("{ baselineCompiler: false, share: [] }");
@@ -457,7 +465,7 @@ fn set_runs_scripts_in_browsers() {
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/interpreters`"]
 fn set_saves_the_same_states_in_browsers() {
     let sandbox = Sandbox::new(ASSIZE).with_home(&cache().join("set"));
     sandbox.configure("{ baselineCompiler: false, share: [] }");
@@ -478,7 +486,7 @@ fn set_saves_the_same_states_in_browsers() {
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/whole`"]
 fn set_is_accepted_in_a_tab() {
     let sandbox = large_site("set", &["--archives=none"]);
     for scenario in ["catalogue", "speed"] {
@@ -487,7 +495,7 @@ fn set_is_accepted_in_a_tab() {
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/whole`"]
 fn set_is_usable_in_a_tab() {
     let manual = repository().join("README.md");
     let sandbox = large_site(
@@ -498,13 +506,13 @@ fn set_is_usable_in_a_tab() {
 }
 
 #[test]
-#[ignore = "needs the Rust compiler"]
+#[ignore = "run `.ci/prove rust/elsewhere`"]
 fn rust_compiles_in_a_tab() {
     println!("{}", browse("rust", &large_site("rust/home", &["hello-rust"]).project(), &[]));
 }
 
 #[test]
-#[ignore = "needs the Rust compiler"]
+#[ignore = "run `.ci/prove rust/elsewhere`"]
 fn rust_gives_the_same_results_in_browsers() {
     engines_build_each("rust/home", "crc64-module hello-rust", "1800");
 }

@@ -23,6 +23,7 @@ fn spread(n: u64) -> u64 {
 /// A node is killed at arbitrary times while downloading an archive and receiving statements. It
 /// loses no data and needs no manual repair.
 #[test]
+#[ignore = "run `.ci/test tests/attacks`"]
 fn repeated_kills_lose_no_data() {
     let [alice, bob] = [(); 2].map(|()| Machine::new(ASSIZE));
     let mut dave = Machine::new(ASSIZE);
@@ -205,6 +206,7 @@ fn ip(args: &[&str]) -> Option<()> {
 /// heals, all nodes have all statements. Without network namespaces, the nodes in one half are
 /// suspended instead.
 #[test]
+#[ignore = "run `.ci/test tests/attacks`"]
 fn healed_network_delivers_all_statements() {
     let hosts = Hosts::new(4);
     if hosts.is_none() {
@@ -274,6 +276,7 @@ fn healed_network_delivers_all_statements() {
 /// A node notices that other nodes cannot reach it. They then connect to it through a relay. The
 /// test needs network namespaces.
 #[test]
+#[ignore = "run `.ci/test tests/attacks`"]
 fn unreachable_node_is_reached_through_relay() {
     let Some(hosts) = Hosts::new(3) else {
         return tests::skip("network namespaces need root");
@@ -311,6 +314,7 @@ fn unreachable_node_is_reached_through_relay() {
 /// third node. The two nodes then exchange an archive that is too large for a relayed connection.
 /// The test needs network namespaces and address translation in the kernel.
 #[test]
+#[ignore = "run `.ci/test tests/attacks`"]
 fn nodes_behind_routers_connect_directly() {
     let Some(hosts) = Hosts::new(3) else {
         return tests::skip("network namespaces need root");

@@ -67,6 +67,7 @@ impl Drop for Server {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/components`"]
 fn files_and_memory_are_limited() {
     let tool = project("tool");
     tool.write("a", "text");
@@ -80,6 +81,7 @@ fn files_and_memory_are_limited() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/components`"]
 fn pins_in_a_granted_directory_cannot_be_changed() {
     let tool = project("tool");
     tool.write("a", "text")
@@ -98,6 +100,7 @@ fn pins_in_a_granted_directory_cannot_be_changed() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/components`"]
 fn installed_component_reads_no_output() {
     let tool = project("tool");
     tool.write("secret", "text").ok(["install", "-f", ".", "p"]);
@@ -130,6 +133,7 @@ fn parent_of_component(directory: &str, args: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/components`"]
 fn component_has_no_more_than_its_parent() {
     let tool = project("tool");
     tool.write("work/a", "").write("secret", "text").ok(["install", "-f", ".", "p"]);
@@ -147,6 +151,7 @@ fn component_has_no_more_than_its_parent() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/components`"]
 fn sockets_need_matching_rules() {
     let tool = project("tool");
     for kind in ["tcp", "udp"] {
@@ -166,6 +171,7 @@ fn sockets_need_matching_rules() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/components`"]
 fn only_granted_names_are_resolved() {
     let tool = project("tool");
     let server = Server::start(&tool, "--net 127.0.0.1:0 -- serve-tcp 127.0.0.1:0");
@@ -186,6 +192,7 @@ fn only_granted_names_are_resolved() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/components`"]
 fn http_server_survives_traps() {
     let handler = project("handler");
     let tool = project("tool");
@@ -208,6 +215,7 @@ fn http_server_survives_traps() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/components`"]
 fn https_uses_certificates_of_the_system() {
     let identity = rcgen::generate_simple_self_signed(["localhost".into()]).unwrap();
     let key = identity.key_pair.serialize_der().try_into().unwrap();
@@ -236,6 +244,7 @@ fn https_uses_certificates_of_the_system() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/components`"]
 fn installed_component_has_declared_access_only() {
     let tool = project("tool");
     let server = Server::start(&tool, "--net 127.0.0.1:0 -- serve-tcp 127.0.0.1:0");
@@ -255,6 +264,7 @@ fn installed_component_has_declared_access_only() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/components`"]
 fn installed_component_gets_only_the_files_in_its_arguments() {
     let tool = project("tool");
     let shell =

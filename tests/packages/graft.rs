@@ -36,6 +36,7 @@ fn project(glue: &str, options: &str) -> Sandbox {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn reactor_becomes_a_program() {
     let manual = fs::read_to_string(repository().join("packages/stage0/README.md")).unwrap();
     let sandbox =
@@ -44,6 +45,7 @@ fn reactor_becomes_a_program() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn glue_uses_the_imports_globals_and_memory_of_the_module() {
     let glue = r#"(module
       (import "self" "run" (func $run))
@@ -57,6 +59,7 @@ fn glue_uses_the_imports_globals_and_memory_of_the_module() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn glue_implements_imports_and_adds_its_own() {
     let glue = r#"(module
       (import "wasi_snapshot_preview1" "fd_write"
@@ -74,6 +77,7 @@ fn glue_implements_imports_and_adds_its_own() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn trapped_import_fails_only_when_called() {
     let glue = |name| {
         format!(r#"(module (import "self" "{name}" (func)) (func (export "_start") call 0))"#)
@@ -129,6 +133,7 @@ const LEGACY: [(&str, &str); 10] = [
 ];
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn legacy_exceptions_keep_their_behaviour() {
     let mut module = r#"(module
       (import "host" "print" (func $print (param i32 i32 i32 i32) (result i32)))
@@ -160,6 +165,7 @@ fn legacy_exceptions_keep_their_behaviour() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn command_calls_the_named_exports() {
     let sandbox = project("(module)", "");
     let build = |fields: &str| {
@@ -178,6 +184,7 @@ fn command_calls_the_named_exports() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn mistakes_are_named() {
     let valid = "--replace /u /i";
     for (glue, options, message) in [

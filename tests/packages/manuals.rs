@@ -29,61 +29,61 @@ fn follow(path: &str, store: &str) {
 }
 
 #[test]
-#[ignore = "needs the package set, and uv"]
+#[ignore = "run `.ci/prove set/interpreters`"]
 fn set_builds_from_lock_files() {
     follow("docs/packaging/lock-files.md", "set");
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/scripts`"]
 fn set_runs_scripts_and_makefiles() {
     follow("docs/packaging/shell.md", "set");
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/figure`"]
 fn set_draws_figure() {
     follow("docs/packaging/examples/figure.md", "set");
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/bitstream`"]
 fn set_writes_bitstream() {
     follow("docs/packaging/examples/bitstream.md", "set");
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/circuits`"]
 fn set_simulates_circuits() {
     follow("docs/packaging/examples/circuits.md", "set");
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/duckdb`"]
 fn set_queries_data() {
     follow("packages/duckdb/README.md", "set");
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/firmware`"]
 fn set_builds_firmware() {
     follow("packages/avr/README.md", "set");
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/whole`"]
 fn set_becomes_site() {
     follow("docs/guides/site.md", "set");
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/scripts`"]
 fn set_has_unix_programs() {
     follow("packages/unix/README.md", "set");
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/whole`"]
 fn set_is_built_in() {
     let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&cache().join("set"));
     let packages = repository().join("packages");
@@ -93,7 +93,7 @@ fn set_is_built_in() {
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/sockets`"]
 fn set_builds_with_sockets() {
     follow("docs/packaging/sockets.md", "set");
 }
@@ -106,31 +106,31 @@ fn run_class(directory: &str, class: &str, store: &str) {
 }
 
 #[test]
-#[ignore = "needs the package set, and openssl"]
+#[ignore = "run `.ci/prove set/sockets`"]
 fn set_uses_sockets() {
     run_class("tests/packages/sockets", "Set", "set");
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/interpreters`"]
 fn set_starts_from_saved_states() {
     run_class("tests/packages/states", "States", "set");
 }
 
 #[test]
-#[ignore = "needs the Rust compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn rust_uses_sockets() {
     run_class("tests/packages/sockets", "Rust", "rust/home");
 }
 
 #[test]
-#[ignore = "needs the Go tools"]
+#[ignore = "run `.ci/prove go/programs`"]
 fn go_builds_module() {
     follow("docs/packaging/go.md", "go/home");
 }
 
 #[test]
-#[ignore = "needs the Rust compiler"]
+#[ignore = "run `.ci/prove rust/typst`"]
 fn rust_builds_typst() {
     follow("docs/packaging/examples/pdf.md", "rust/home");
 }

@@ -268,6 +268,7 @@ fn component_cannot_have_mounts() {
 
 /// The hash comes from a `go.sum` that `go` has written.
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn go_module_is_checked_against_go_sum() {
     let mut sandbox = project(
         "local module(hash) = assize.fetch({ go: 'example.org/Up@v1.0.0', hash: hash }),

@@ -1,8 +1,8 @@
 //! Packages small projects with `assize port`.
 
-use std::{fs, path::PathBuf, sync::OnceLock};
+use std::fs;
 
-use tests::{Sandbox, cache, copy_dir, manual::commands, repository};
+use tests::{Sandbox, copy_fixture, manual::commands, repository};
 
 /// A configure script that tests the compiler as those of Autoconf do.
 const CONFIGURE: &str = r##"#!/bin/sh
@@ -66,19 +66,10 @@ int main(void) {
 }
 "#;
 
-/// Creates a directory with the project `tally-1.0`. Its store has clang, which persists between
-/// test runs.
+/// Creates a directory with the project `tally-1.0`. Its store has clang and zlib.
 fn sandbox() -> Sandbox {
-    static WARM: OnceLock<PathBuf> = OnceLock::new();
-    let _lock = crate::set::lock_persistent_store();
-    let warm = WARM.get_or_init(|| {
-        let home = cache().join("home");
-        let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
-        sandbox.configure("{ baselineCompiler: false }").ok(["build", "zlib"]);
-        home
-    });
     let mut sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
-    copy_dir(warm, sandbox.home());
+    copy_fixture(sandbox.home());
     for (path, text) in [
         ("configure", CONFIGURE),
         ("Makefile.in", MAKEFILE),
@@ -96,6 +87,7 @@ fn sandbox() -> Sandbox {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn configured_project_becomes_a_package() {
     let sandbox = sandbox();
     let output = sandbox.run(["port", "tally-1.0"]);
@@ -128,6 +120,7 @@ fn configured_project_becomes_a_package() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn dependency_is_found_only_if_it_is_named() {
     let sandbox = sandbox();
     let messages = ["`./configure --enable-gzip` failed", "zlib is missing"];
@@ -140,6 +133,7 @@ fn dependency_is_found_only_if_it_is_named() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn archive_with_plain_makefile_joins_existing_project() {
     let sandbox = sandbox();
     sandbox.write("a/Makefile", "CXX = g++\nhi: hi.o\n\t$(CXX) hi.o -o hi -lstdc++\n");
@@ -155,6 +149,7 @@ fn archive_with_plain_makefile_joins_existing_project() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn unusable_builds_are_explained() {
     let sandbox = sandbox();
     let port = |command, code, message| {
@@ -204,6 +199,7 @@ local cc = packages.cc;
 ";
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn manual_has_documented_output() {
     let manual =
         fs::read_to_string(repository().join("docs/packaging/porting.md")).expect("the manual");

@@ -66,6 +66,7 @@ fn assert_panics(sandbox: &Sandbox, args: &[&str], code: i32, messages: &[&str])
 }
 
 #[test]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn evaluation_fetches_crates_once_and_needs_no_compiler() {
     let sandbox = project(Sandbox::new(ASSIZE), "");
     assert!(copy_workspace(&sandbox).run(["eval", "app.drv"]).err.contains("serde"));
@@ -78,6 +79,7 @@ fn evaluation_fetches_crates_once_and_needs_no_compiler() {
 }
 
 #[test]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn named_archive_comes_from_any_peer_but_must_match_its_hash() {
     let [owner, user] = [(); 2].map(|()| Machine::new(ASSIZE).start());
     let nar = owner.sandbox.script("printf abc > file; assize nar hash file");
@@ -101,7 +103,7 @@ fn named_archive_comes_from_any_peer_but_must_match_its_hash() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn workspace_with_macros_and_scripts_is_reproducible() {
     let sandbox = with_compiler("");
     let output = copy_workspace(&sandbox).ok(["run", "app", "--", "--size", "3"]);
@@ -117,7 +119,7 @@ fn workspace_with_macros_and_scripts_is_reproducible() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn macros_and_build_dependencies_are_tools_in_the_bill() {
     let sandbox = with_compiler("");
     let bill: serde_json::Value =
@@ -137,7 +139,7 @@ fn macros_and_build_dependencies_are_tools_in_the_bill() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn program_runs_in_a_script() {
     let sandbox = with_compiler("");
     let main = r#"
@@ -157,7 +159,7 @@ fn program_runs_in_a_script() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn change_rebuilds_crates_until_an_output_is_equal() {
     let sandbox = with_compiler("");
     copy_workspace(&sandbox).write("patched/README", "");
@@ -167,7 +169,7 @@ fn change_rebuilds_crates_until_an_output_is_equal() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn errors_have_locations_and_colours() {
     let mut sandbox = with_compiler("");
     copy_workspace(&sandbox).script("sed -i 's/(sides)/(corners)/' crates/app/src/main.rs");
@@ -186,7 +188,7 @@ fn errors_have_locations_and_colours() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn generated_code_runs_and_has_debug_information() {
     for level in [0, 3] {
         let sandbox = with_compiler("");
@@ -210,7 +212,7 @@ fn generated_code_runs_and_has_debug_information() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn c_code_of_a_build_script_is_compiled_or_declared() {
     let sandbox = with_compiler("");
     let main = "unsafe extern \"C\" { safe fn f() -> i32; } fn main() { print!(\"{}\", f()) }";
@@ -234,7 +236,7 @@ fn c_code_of_a_build_script_is_compiled_or_declared() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn manual_has_documented_output() {
     let manual =
         fs::read_to_string(repository().join("docs/packaging/rust.md")).expect("the manual");
@@ -248,7 +250,7 @@ fn manual_has_documented_output() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn git_dependency_is_fetched_or_comes_from_an_override() {
     let sandbox = with_compiler("");
     let origin = sandbox.script(
@@ -270,7 +272,7 @@ fn git_dependency_is_fetched_or_comes_from_an_override() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn kept_ir_gives_the_same_program_and_saves_clang_its_work() {
     let sandbox = with_compiler("");
     sandbox.write("src/lib.rs", "pub fn greet() { println!(\"hello\") }\n");
@@ -284,7 +286,7 @@ fn kept_ir_gives_the_same_program_and_saves_clang_its_work() {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn votes_replace_the_compiler_and_a_rebuilder_gets_it_from_a_peer() {
     let machines = [(); 3].map(|()| Machine::new(ASSIZE));
     // Only the builder gets the compiler. The machine code just saves time.
@@ -335,7 +337,7 @@ mod large {
     }
 
     #[test]
-    #[ignore = "needs the compiler"]
+    #[ignore = "run `.ci/prove rust/seeds`"]
     fn committed_seeds_equal_rebuilt_seeds() {
         let stage0 = repository().join("packages/stage0");
         sandbox()
@@ -343,7 +345,7 @@ mod large {
     }
 
     #[test]
-    #[ignore = "needs the compiler"]
+    #[ignore = "run `.ci/prove rust/seeds`"]
     fn pure_crates_of_assize_build() {
         let sandbox = project(sandbox(), "packages: ['protocol', 'trust']");
         sandbox.script(&format!(
@@ -354,7 +356,7 @@ mod large {
     }
 
     #[test]
-    #[ignore = "needs the compiler"]
+    #[ignore = "run `.ci/prove rust/ripgrep`"]
     fn ripgrep_searches_a_directory() {
         let sandbox = sandbox();
         assert_reproduced(&sandbox, "rg");
@@ -365,20 +367,20 @@ mod large {
     }
 
     #[test]
-    #[ignore = "needs the compiler"]
+    #[ignore = "run `.ci/prove rust/library`"]
     fn standard_library_builds_and_passes_the_tests_of_core() {
         sandbox().ok(["build", "rust.stdFromSource", "rust.checks"]);
     }
 
     #[test]
-    #[ignore = "needs the compiler"]
+    #[ignore = "run `.ci/prove rust/typst`"]
     fn typst_writes_the_same_pdf() {
         assert_eq!(sandbox().build("typst"), tests::proved()["typst"]);
         assert_reproduced(&sandbox(), "typst.check");
     }
 
     #[test]
-    #[ignore = "needs the compiler"]
+    #[ignore = "run `.ci/prove rust/fixpoint`"]
     fn wasm_compiler_reaches_a_fixpoint() {
         let sandbox = sandbox();
         assert_eq!(sandbox.build("rust.next.rustc"), tests::proved()["rust.next.rustc"]);
@@ -387,7 +389,7 @@ mod large {
 }
 
 #[test]
-#[ignore = "needs the compiler"]
+#[ignore = "run `.ci/prove rust/projects`"]
 fn installed_program_uses_the_system_layer() {
     let main = r#"use std::{env, fs, os::fd::AsRawFd, process};
         unsafe extern "C" { safe fn flock(fd: i32, how: i32) -> i32; }

@@ -40,6 +40,7 @@ fn damaged(n: usize, random: &mut Random) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/attacks`"]
 fn no_damaged_statement_verifies() {
     let mut random = Random::new(1_000_000);
     let mut malformed = 0;

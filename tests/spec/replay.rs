@@ -43,6 +43,7 @@ fn seeds(target: &Target) -> Vec<(String, Vec<u8>)> {
 /// The seeds for facts and journals contain the evidence from the test vectors. With
 /// `ASSIZE_BLESS=1`, the test writes missing seeds.
 #[test]
+#[ignore = "run `.ci/test tests/attacks`"]
 fn seeds_contain_evidence_of_vectors() {
     let file = fs::read(tests_dir().join("vectors/evidence/ok_all.evidence")).unwrap();
     let items = evidence::read(&file).unwrap().map(|item| item.unwrap().verify().unwrap());
@@ -98,11 +99,18 @@ fn check(target: &Target, input: &[u8], description: &str) -> bool {
 
 macro_rules! replayed {
     ($($name:ident)*) => {
-        $(#[test] fn $name() { replay(stringify!($name)); })*
+        $(
+            #[test]
+            #[ignore = "run `.ci/test tests/attacks`"]
+            fn $name() {
+                replay(stringify!($name));
+            }
+        )*
 
         /// The tests in this file, the table of targets, and the libFuzzer binaries all cover the
         /// same targets.
         #[test]
+        #[ignore = "run `.ci/test tests/attacks`"]
         fn every_target_is_replayed_and_fuzzed() {
             let known: Vec<_> = TARGETS.iter().map(|target| target.name).collect();
             assert_eq!(known, [$(stringify!($name)),*]);

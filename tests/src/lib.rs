@@ -269,6 +269,13 @@ pub fn cache() -> PathBuf {
     cache
 }
 
+/// Creates a store that has the C compiler, and the packages that `tests/packages/fixture` lists.
+pub fn copy_fixture(to: &Path) {
+    let mut script = Command::new(repository().join("tests/packages/fixture"));
+    script.arg("copy").arg(to);
+    run_required(script, "the fixture");
+}
+
 /// Returns the output of each package in `tests/proved.txt`.
 pub fn proved() -> BTreeMap<String, String> {
     let table = fs::read_to_string(repository().join("tests/proved.txt")).expect("the table");

@@ -514,6 +514,7 @@ const ITOA: &str = "af150ab688ff2122fcef229be89cb50dd66af9e01a4ff320cc137eecc9ba
 const FUTURES_UTIL: &str = "3d6401deb83407ab3da39eba7e33987a73c3df0c82b4bb5813ee871c19c41d48";
 
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn npm_location_gives_tarball() {
     require_program("npm", "install Node.js");
     let mut fetching = Fetching::new(&["npm:is-number@7.0.0"]);
@@ -534,6 +535,7 @@ fn npm_location_gives_tarball() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn pypi_location_gives_matching_file() {
     require_program("pip", "install Python's pip");
     for (location, hash) in [
@@ -553,6 +555,7 @@ fn pypi_location_gives_matching_file() {
 /// Checks that the index in pip's configuration is used. The test index serves HTML, requires
 /// credentials, and links to files on another host.
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn pip_configuration_is_used() {
     require_program("pip", "install Python's pip");
     let files = serve(|_, request, out| write_file(request, out, "1", &body()));
@@ -577,6 +580,7 @@ fn pip_configuration_is_used() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn fetched_crate_is_reused_from_cargo_cache() {
     require_program("cargo", "install Rust");
     let home = cargo_home();
@@ -593,6 +597,7 @@ fn fetched_crate_is_reused_from_cargo_cache() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn yanked_crate_is_fetched() {
     require_program("cargo", "install Rust");
     let home = cargo_home();

@@ -11,6 +11,7 @@ fn expected_path(figure: Figure) -> PathBuf {
 /// Checks that the small figures match their snapshots. To update the snapshots, set
 /// `SIMULATE_KEEP=1`.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn small_figures_match_stored_ones() {
     for figure in Figure::ALL.into_iter().filter(|figure| *figure != Figure::Commitments) {
         let drawn = figure.draw(Extent::Small).unwrap().svg();
@@ -25,6 +26,7 @@ fn small_figures_match_stored_ones() {
 /// Checks that the manual contains the complete version of each figure, and that `simulate figure`
 /// produces the same output as the library.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn figures_are_in_manual() {
     let manual = fs::read_to_string(repository().join("docs/contributing/simulations.md")).unwrap();
     for figure in Figure::ALL.into_iter().filter(|figure| *figure != Figure::Commitments) {

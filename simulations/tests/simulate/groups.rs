@@ -180,6 +180,7 @@ fn simulate(seed: u64, reads_acknowledgements: bool) -> Result<usize, &'static s
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn hidden_news_makes_its_member_stale_in_time() {
     let run =
         |seed| simulate(seed, true).unwrap_or_else(|hidden| panic!("seed {seed} hides {hidden}"));
@@ -187,6 +188,7 @@ fn hidden_news_makes_its_member_stale_in_time() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn version_stays_hidden_without_acknowledgements() {
     assert!((0..100).any(|seed| simulate(seed, false) == Err("a version")));
 }

@@ -11,6 +11,7 @@ fn manual() -> String {
 /// Runs every `$ simulate` command in the manual, and checks that it prints the documented output.
 /// `…` in the manual stands for omitted output.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn manual_commands_give_shown_output() {
     let manual = manual();
     let blocks = manual.split("```console\n").skip(1).map(|rest| rest.split("```").next().unwrap());
@@ -42,6 +43,7 @@ fn manual_commands_give_shown_output() {
 
 /// Checks that the manual's tables name each scenario and each deliberate bug, and nothing else.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn manual_lists_all_scenarios_and_variants() {
     let manual = manual();
     let cells = manual.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));

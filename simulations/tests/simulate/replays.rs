@@ -12,6 +12,7 @@ fn trace(name: &str, seed: u64) -> Vec<u8> {
 
 /// The same seed always gives the same trace, byte for byte, even in a different thread or process.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn same_seed_gives_same_trace() {
     for (name, seed) in [("mixed", 1), ("mixed", 2), ("crashes", 3), ("poisoners", 4)] {
         let first = trace(name, seed);
@@ -29,6 +30,7 @@ fn same_seed_gives_same_trace() {
 
 /// Checks that tracing does not change what happens in a world.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn tracing_does_not_change_world() {
     let (mixed, mut lines) = (read_scenario("mixed"), Vec::new());
     let traced = World::new(&mixed, 7, None, Trace::to(&mut lines, 0)).run(None);
@@ -37,6 +39,7 @@ fn tracing_does_not_change_world() {
 
 /// The command that is printed for a failed seed reproduces the failure at the same event.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn printed_command_repeats_failure() {
     let run = [
         "run",
@@ -63,6 +66,7 @@ fn printed_command_repeats_failure() {
 
 /// `--from` and `--until` select part of the trace, but do not change it.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn from_and_until_select_part_of_trace() {
     let file = "simulations/scenarios/quorum.toml";
     let whole = String::from_utf8(trace("quorum", 5)).unwrap();
@@ -77,6 +81,7 @@ fn from_and_until_select_part_of_trace() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn invalid_arguments_are_refused() {
     for (arguments, expected) in [
         (&["run", "nowhere.toml"][..], "cannot read `nowhere.toml`"),

@@ -41,6 +41,7 @@ fn assert_holds(name: &str, scenario: &Scenario, seeds: Range<u64>) -> Report {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn every_scenario_holds() {
     for (name, scenario) in all_scenarios().iter().filter(|(name, _)| name != "mixed") {
         let report = assert_holds(name, scenario, 0..OTHER_SEEDS);
@@ -54,6 +55,7 @@ fn every_scenario_holds() {
 /// Simulates a world with 30 regular nodes, six hostile nodes, and faults of all kinds. Ten of the
 /// regular nodes run builders, and four of these builders lie.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn mixed_scenario_holds() {
     let seeds = env::var("SIMULATE_SEEDS").ok().map_or(MIXED_SEEDS, |seeds| seeds.parse().unwrap());
     let mixed = read_scenario("mixed");
@@ -66,6 +68,7 @@ fn mixed_scenario_holds() {
 /// In `rebuild_requests.toml`, actions are accepted only because rebuilds are requested. Without
 /// the requests, they are never accepted.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn nothing_is_rebuilt_without_request() {
     let mut requests = read_scenario("rebuild_requests");
     requests.builder.retain(|builders| builders.kind != BuilderKind::Request);
@@ -79,6 +82,7 @@ fn nothing_is_rebuilt_without_request() {
 /// The scenario `fooled.toml` has just enough liars to fool a node. Checks that no node accepts
 /// wrong outputs when one liar is removed.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn one_liar_less_fools_no_node() {
     let mut fooled = read_scenario("fooled");
     fooled.builder[1].count -= 1;

@@ -1,6 +1,7 @@
 use simulations::swarm;
 
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn ten_thousand_nodes_outlive_their_listed_servers() {
     let outcome = swarm::run(10_000, 0, 0);
     assert!(outcome.behind_routers > 8000 && outcome.departures > 2000, "{outcome}");
@@ -9,6 +10,7 @@ fn ten_thousand_nodes_outlive_their_listed_servers() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn members_cover_for_a_minority_but_not_for_a_majority() {
     for seed in 0..12 {
         let absent = seed as usize % 4;

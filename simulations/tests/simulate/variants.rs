@@ -7,6 +7,7 @@ const SEEDS: u64 = 10;
 
 /// Checks that each deliberate bug is detected by a scenario and causes the expected violation.
 #[test]
+#[ignore = "run `.ci/test tests/simulations`"]
 fn scenarios_detect_deliberate_bugs() {
     for variant in Variant::ALL {
         let (name, expected): (_, fn(&Violation) -> bool) = match variant {

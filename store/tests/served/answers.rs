@@ -158,6 +158,7 @@ proptest! {
     /// The owner and two clients take turns using the store. All three, and the next owner, get the
     /// same results as with exclusive access.
     #[test]
+    #[ignore = "run `.ci/test tests/commands`"]
     fn owner_and_clients_get_same_results(
         operations in prop::collection::vec((0_usize..3, operation()), 1..30),
     ) {
@@ -189,6 +190,7 @@ proptest! {
     /// The owner and two clients use the store concurrently. Afterwards, all of them read the same
     /// data, every feed is valid, and nothing is corrupted.
     #[test]
+    #[ignore = "run `.ci/test tests/commands`"]
     fn concurrent_operations_keep_store_valid(
         operations in prop::collection::vec(prop::collection::vec(operation(), 20), 3),
     ) {
@@ -221,6 +223,7 @@ proptest! {
 
 /// Clients access archives, logs and temporary files directly.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn clients_use_files_directly() {
     let home = tempfile::tempdir().unwrap();
     let (owner, _service) = serve(home.path());
@@ -247,6 +250,7 @@ fn clients_use_files_directly() {
 
 /// Long requests and responses are split into several frames.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn long_messages_are_split() {
     let home = tempfile::tempdir().unwrap();
     let (owner, _service) = serve(home.path());
@@ -300,6 +304,7 @@ fn long_messages_are_split() {
 /// If a fact is corrupted, the client receives the error's kind and message. The client can still
 /// read all other facts.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn damage_is_reported_to_clients() {
     let home = tempfile::tempdir().unwrap();
     let (owner, _service) = serve(home.path());
@@ -338,6 +343,7 @@ fn damage_is_reported_to_clients() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn client_does_not_sign_over_lost_statement() {
     let home = tempfile::tempdir().unwrap();
     let (_owner, _service) = serve(home.path());

@@ -38,6 +38,7 @@ fn after_hello(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn invalid_data_ends_the_connection() {
     let home = tempfile::tempdir().unwrap();
     let (_store, _service) = serve(home.path());
@@ -82,6 +83,7 @@ fn invalid_data_ends_the_connection() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn client_with_future_version_is_refused() {
     let home = tempfile::tempdir().unwrap();
     let (_store, _service) = serve(home.path());
@@ -94,6 +96,7 @@ fn client_with_future_version_is_refused() {
 
 /// An invalid location and a forged statement each cause an error, but the connection remains open.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn invalid_requests_are_refused() {
     let home = tempfile::tempdir().unwrap();
     let (_store, _service) = serve(home.path());
@@ -125,6 +128,7 @@ fn invalid_requests_are_refused() {
 /// One client sends only half of a frame, and another reads no responses. Neither delays other
 /// clients or service shutdown.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn silent_clients_do_not_delay_others() {
     let home = tempfile::tempdir().unwrap();
     let (store, service) = serve(home.path());
@@ -143,6 +147,7 @@ fn silent_clients_do_not_delay_others() {
 
 /// Runs as a different user, connects to the socket, and reports the response.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn child_of_another_user() {
     let Some(home) = home() else { return };
     let Ok(mut stream) = UnixStream::connect(home.join("store.sock")) else {
@@ -155,6 +160,7 @@ fn child_of_another_user() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn other_users_are_refused() {
     let temp = tempfile::tempdir().unwrap();
     let binary = temp.path().join("test");

@@ -31,6 +31,7 @@ fn test_build(n: u32) -> TestBuild {
 
 /// Serves a store until stdin is closed, and adds builds at the same time.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn child_that_serves() {
     let Some(home) = home() else { return };
     let (store, _service) = serve(&home);
@@ -51,6 +52,7 @@ fn child_that_serves() {
 
 /// Adds builds from two threads until stdin is closed.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn child_that_works() {
     let Some(home) = home() else { return };
     let store = join(&home);
@@ -78,6 +80,7 @@ fn child_that_works() {
 /// Four processes add builds while the store's current owner is repeatedly killed. No other process
 /// gets an error, and each acknowledged build is in the feed exactly once.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn clients_survive_killed_owners() {
     let temp = tempfile::tempdir().unwrap();
     let start_worker = |n: u32| {
@@ -116,6 +119,7 @@ fn clients_survive_killed_owners() {
 /// Checks that the owner keeps running when clients are killed, and that every acknowledged write
 /// is in the store.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn acknowledged_data_survives_killed_clients() {
     let temp = tempfile::tempdir().unwrap();
     let (store, service) = serve(temp.path());
@@ -145,6 +149,7 @@ fn acknowledged_data_survives_killed_clients() {
 
 /// Appends statements to one feed.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn child_that_says() {
     let Some(home) = home() else { return };
     let store = client(&home);
@@ -157,6 +162,7 @@ fn child_that_says() {
 
 /// Two clients and the owner append statements to one feed at the same time.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn concurrent_processes_keep_feed_valid() {
     let temp = tempfile::tempdir().unwrap();
     let (store, _service) = serve(temp.path());
@@ -176,6 +182,7 @@ fn concurrent_processes_keep_feed_valid() {
 
 /// A client's temporary files survive the owner's death.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn temporary_files_survive_dead_owner() {
     let temp = tempfile::tempdir().unwrap();
     let mut server = start(this_binary(), "kills::child_that_serves", temp.path(), 0);

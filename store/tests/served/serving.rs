@@ -16,6 +16,7 @@ use super::{
 };
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn clients_continue_after_owner_ends() {
     let home = tempfile::tempdir().unwrap();
     let (owner, service) = serve(home.path());
@@ -32,6 +33,7 @@ fn clients_continue_after_owner_ends() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn node_takes_over_from_busy_clients_but_not_from_node() {
     let home = tempfile::tempdir().unwrap();
     let clients = [join(home.path()), join(home.path())];
@@ -47,6 +49,7 @@ fn node_takes_over_from_busy_clients_but_not_from_node() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn idle_host_closes_store() {
     let home = tempfile::tempdir().unwrap();
     let idle = join(home.path());
@@ -56,6 +59,7 @@ fn idle_host_closes_store() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn archives_are_protected_across_owners() {
     let home = tempfile::tempdir().unwrap();
     let is_refused =
@@ -89,6 +93,7 @@ fn archives_are_protected_across_owners() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn excess_clients_wait() {
     let home = tempfile::tempdir().unwrap();
     let (_store, _service) = serve(home.path());
@@ -99,6 +104,7 @@ fn excess_clients_wait() {
 
 /// Checks that a store can be served even if its path is too long for a socket address.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn store_with_long_path_can_be_served() {
     let temp = tempfile::tempdir().unwrap();
     let home = temp.path().join("d".repeat(100)).join("e".repeat(100));
@@ -109,6 +115,7 @@ fn store_with_long_path_can_be_served() {
 
 /// Measures how long lookups take, for the owner and for a client.
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn latency() {
     const LOOKUPS: u32 = 20_000;
     let home = tempfile::tempdir().unwrap();

@@ -31,7 +31,7 @@ pub(crate) fn report(event: &str, n: u32) {
 /// Starts the test function `child`, whose name includes its module.
 pub(crate) fn start(mut command: Command, child: &str, home: &Path, first: u32) -> Child {
     command
-        .args(["--exact", child, "--nocapture", "--test-threads=1"])
+        .args(["--exact", child, "--include-ignored", "--nocapture", "--test-threads=1"])
         .env("STORE_HOME", home)
         .env("STORE_FIRST", first.to_string())
         .stdin(Stdio::piped())

@@ -12,7 +12,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "assize-t
 
 
 class Installed(unittest.TestCase):
-    store = CACHE / "set"
+    store = Path(os.environ.get("ASSIZE_FIXTURE", CACHE / "set"))
     packages = ""
 
     @classmethod

@@ -27,12 +27,14 @@ const FREED: &str =
     assize --json store ls | jq -j '.data[].present'; assize store verify >&2";
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn full_disk_can_be_freed() {
     let steps = "assize store pin large $nar; rm $ASSIZE_HOME/version; fill; assize store unpin large; fill";
     with_mounts(&project(), &[SMALL_DISK, steps, FREED].concat(), "kepttrue");
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn full_disk_is_reported_with_one_repair_at_most() {
     let steps = "fill; assize use numbers.numbers 2>said || true; grep -q 'No space' said
         test $(grep -c 'repaired: index' said) -le 1";
@@ -40,6 +42,7 @@ fn full_disk_is_reported_with_one_repair_at_most() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn full_disk_can_be_freed_beside_a_node() {
     let steps = "assize node start --no-mdns --listen /ip4/127.0.0.1/tcp/0 >&2; trap 'assize node stop || true' EXIT
         fill; for n in 1 2 3; do assize store pin kept a || true; done
@@ -48,6 +51,7 @@ fn full_disk_can_be_freed_beside_a_node() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn programs_run_from_a_read_only_store() {
     let script = "assize install -f . tool >&2; tool first /data/text
         mount --bind ../home ../home; mount -o remount,bind,ro ../home
@@ -57,6 +61,7 @@ fn programs_run_from_a_read_only_store() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn launchers_follow_their_store() {
     let script = "assize install -f . tool >&2; cp ../home/bin/tool copy; ./copy 1 /data/text
         mv ../home '../new home'; export ASSIZE_CACHE=$PWD/../cache
@@ -67,6 +72,7 @@ fn launchers_follow_their_store() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn collection_spares_the_files_of_a_running_program() {
     // Opening the pipe for writing returns once the program has opened it.
     let script = "assize install -f . tool >&2; mkfifo pipe; tool out pipe /data/text & exec 3>pipe
@@ -76,6 +82,7 @@ fn collection_spares_the_files_of_a_running_program() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn one_of_concurrent_publishers_succeeds() {
     let sandbox = project();
     sandbox.write(

@@ -11,6 +11,7 @@ const KILLED: &str = r#"command -v strace >/dev/null
 "#;
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn killed_build_leaves_the_old_or_the_new_output() {
     let script = "for calls in rename renameat renameat2 unlinkat; do for n in 1 2 3; do
           assize build a -o to/it >&2
@@ -24,6 +25,7 @@ fn killed_build_leaves_the_old_or_the_new_output() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn output_is_replaced_where_paths_cannot_be_swapped() {
     let script = "also='-e inject=renameat2:error=EINVAL'
         for n in 1 2 3 4; do
@@ -35,6 +37,7 @@ fn output_is_replaced_where_paths_cannot_be_swapped() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn killed_command_leaves_no_part_of_a_file_or_a_tree() {
     let script = "mkdir -p tree/{a,b,c}; assize nar dump tree >tree.nar
         for n in 1 2 3; do killed mkdirat $n assize nar restore tree.nar to/tree; test ! -e to/tree; done
@@ -45,6 +48,7 @@ fn killed_command_leaves_no_part_of_a_file_or_a_tree() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn builds_to_one_path_at_once_all_succeed() {
     let script = "assize build a b >&2
         for name in a b a b a b; do assize build $name -o to/it >&2 & jobs+=\" $!\"; done

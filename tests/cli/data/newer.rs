@@ -39,6 +39,7 @@ fn sign_unknown(sandbox: &Sandbox, version: u8, kind: &str) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn feeds_continue_after_unknown_entries() {
     let [alice, bob] = [(); 2].map(|()| Machine::new(ASSIZE));
     alice.sandbox.script("assize build a; assize build b");
@@ -68,6 +69,7 @@ fn feeds_continue_after_unknown_entries() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn undecodable_record_stops_only_the_key_that_it_names() {
     let sandbox = project();
     let nar: NarHash = sandbox.build("a").parse().unwrap();
@@ -93,6 +95,7 @@ fn undecodable_record_stops_only_the_key_that_it_names() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn later_segment_leaves_the_store_unchanged() {
     let sandbox = project();
     sandbox.build("a");
@@ -108,6 +111,7 @@ fn later_segment_leaves_the_store_unchanged() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn later_files_are_refused_by_name() {
     let json = r#"{ "new": 1, "version": 9 }"#;
     for (file, content, command) in [
@@ -138,6 +142,7 @@ fn later_files_are_refused_by_name() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn later_generation_gets_no_successor() {
     let sandbox = project();
     sandbox.script("assize install -f . tool; assize install -f . tool --as x; cp ../home/profile/2/generation.json .");
@@ -151,6 +156,7 @@ fn later_generation_gets_no_successor() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn unknown_items_and_actions_do_not_end_an_import() {
     let [alice, bob] = [project(), project()];
     let nar = alice.build("a");

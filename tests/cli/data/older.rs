@@ -7,6 +7,7 @@ use tests::{Sandbox, repository, run_command};
 use super::{ASSIZE, PRELUDE, feed_length, project};
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn recorded_releases_keep_working() {
     let mut command = Command::new("python3");
     command.arg("-B").arg(repository().join("tests/compat")).args(["check", ASSIZE]);
@@ -16,6 +17,7 @@ fn recorded_releases_keep_working() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn first_store_migrates_after_second_release_has_opened_it() {
     let sandbox = Sandbox::new(ASSIZE);
     let data = repository().join("tests/compat/releases/9ad8e62/data.tar.xz");
@@ -31,6 +33,7 @@ fn first_store_migrates_after_second_release_has_opened_it() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn migration_shares_no_private_build_and_confirms_no_copied_key() {
     let sandbox = project();
     sandbox.configure("{ share: [] }").script(
@@ -41,6 +44,7 @@ fn migration_shares_no_private_build_and_confirms_no_copied_key() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn files_and_attributes_may_look_like_sets_and_releases() {
     let sandbox = project();
     sandbox
@@ -51,6 +55,7 @@ fn files_and_attributes_may_look_like_sets_and_releases() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn both_names_of_a_setting_are_refused() {
     let sandbox = project();
     sandbox.configure("{ watch: { wishes: 'nobody', acceptRequests: 'anybody' } }").fails(
@@ -64,6 +69,7 @@ fn both_names_of_a_setting_are_refused() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn first_release_cannot_read_a_key_that_has_published() {
     let sandbox = project();
     let key = sandbox.ok(["key", "show"]);
@@ -79,6 +85,7 @@ fn first_release_cannot_read_a_key_that_has_published() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn marks_lose_their_colons_and_still_count() {
     let data = repository().join("tests/compat/releases/a195a45/data.tar.xz");
     for label in [":", "echo assize store 3 >version"] {

@@ -3,6 +3,7 @@
 use super::{PRELUDE, feed_length, project};
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn ignored_files_become_public_only_on_request() {
     let sandbox = project();
     for file in ["a.txt", "deep/token.key", "public.key", "deep/public.log", "notes"] {
@@ -32,6 +33,7 @@ fn ignored_files_become_public_only_on_request() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn chosen_policy_keeps_the_other_settings() {
     let sandbox = project();
     sandbox.script(
@@ -56,6 +58,7 @@ fn chosen_policy_keeps_the_other_settings() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn attribute_names_cannot_control_the_terminal() {
     let sandbox = project();
     sandbox.write(
@@ -85,6 +88,7 @@ fn attribute_names_cannot_control_the_terminal() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/surroundings`"]
 fn suggested_commands_run_nothing_else() {
     let sandbox = project();
     sandbox.write("build.jsonnet", format!("{PRELUDE} {{ '$(touch marker)': text('a') }}"));

@@ -16,6 +16,7 @@ const FIELDS: &str = "
 const GIT: &str = "git() { command git -c user.name=a -c user.email=a@example.org -c protocol.file.allow=always \"$@\"; };";
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn clean_checkouts_of_one_commit_have_one_hash() {
     let sandbox = project(FIELDS);
     let hashes = sandbox.script(&format!(r#"{GIT}
@@ -41,6 +42,7 @@ fn clean_checkouts_of_one_commit_have_one_hash() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn rules_apply_alike_with_and_without_a_repository() {
     // The last is a home directory whose repository ignores everything.
     for repository in
@@ -70,6 +72,7 @@ fn rules_apply_alike_with_and_without_a_repository() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn failure_names_the_omitted_file() {
     let sandbox = project(FIELDS);
     sandbox.write(".gitignore", "*.o").write("src/a.c", "").write("src/a.o", "");
@@ -83,6 +86,7 @@ fn failure_names_the_omitted_file() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn named_directory_is_shared_only_if_no_rule_is_about_its_files() {
     let sandbox = project(FIELDS);
     sandbox.write("src/a.o", "").script("git init -q; echo '*.o' >.git/info/exclude");
@@ -91,6 +95,7 @@ fn named_directory_is_shared_only_if_no_rule_is_about_its_files() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn release_has_named_and_forced_files_but_no_other_ignored_ones() {
     let sandbox = project(FIELDS);
     sandbox
@@ -111,6 +116,7 @@ fn release_has_named_and_forced_files_but_no_other_ignored_ones() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn workspace_has_the_programs_and_vendored_crates_of_cargo() {
     let sandbox = project(
         "local src = assize.source('w'),
@@ -137,6 +143,7 @@ fn workspace_has_the_programs_and_vendored_crates_of_cargo() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn settings_of_git_change_neither_a_source_nor_a_release() {
     let sandbox = project("p: tools.tree({ name: 'p', src: assize.source('src'), add: {
         one: assize.source('one'), two: tools.write({ name: 'two', file: 'f', text: importstr 'two' }) } })");
@@ -163,6 +170,7 @@ fn settings_of_git_change_neither_a_source_nor_a_release() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn empty_submodule_is_reported() {
     let sandbox = project(
         "a: tools.tree({ name: 'a', src: assize.source('src') }),
@@ -184,6 +192,7 @@ fn empty_submodule_is_reported() {
 const TREE: &str = "a: tools.tree({ name: 'a', src: assize.source('src') })";
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn sparse_checkout_and_pointers_are_reported() {
     let sandbox = project(TREE);
     let warnings = |change: &str| {
@@ -201,6 +210,7 @@ fn sparse_checkout_and_pointers_are_reported() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn repository_that_ignores_the_whole_project_does_not_stop_sharing() {
     let sandbox = project(&format!(
         "{TREE}, b: tools.tree({{ name: 'b', src: assize.source('src', includeIgnored=true) }})"
@@ -211,11 +221,13 @@ fn repository_that_ignores_the_whole_project_does_not_stop_sharing() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn commit_has_the_hash_that_other_systems_get() {
     project("").script(&format!("{:?}", tests::repository().join("tests/systems/checkout.sh")));
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn converted_file_is_limited() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let packs = |len| {
@@ -227,6 +239,7 @@ fn converted_file_is_limited() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn file_that_git_knows_in_another_case_stays() {
     let sandbox = project(FIELDS);
     sandbox.script(

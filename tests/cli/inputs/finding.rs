@@ -6,6 +6,7 @@ use tests::{Sandbox, repository};
 use super::{ASSIZE, project};
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn search_has_the_whole_catalogue_with_versions_and_other_names() {
     let sandbox = Sandbox::new(ASSIZE);
     let read = |path| std::fs::read_to_string(repository().join(path)).unwrap();
@@ -32,6 +33,7 @@ fn search_has_the_whole_catalogue_with_versions_and_other_names() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn info_needs_no_download() {
     let sandbox = Sandbox::new(ASSIZE);
     let info = |name| sandbox.json(&["info", name]);
@@ -48,6 +50,7 @@ fn info_needs_no_download() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn missing_compiler_is_the_first_error() {
     for (package, compiler) in [
         ("ripgrep", "rustc-"),
@@ -65,6 +68,7 @@ fn missing_compiler_is_the_first_error() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn outdated_lists_what_upgrade_changes() {
     let sandbox = project("tool: tools.wrap({
         name: 'tool', version: importstr 'version', add: { 'a.wasm': tools.files, data: assize.source('data') },

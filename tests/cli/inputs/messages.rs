@@ -5,6 +5,7 @@ use super::project;
 const TEXT: &str = "a: tools.write({ name: 'a', file: 'a', text: 'a' })";
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn peer_is_named_only_while_it_is_down() {
     let [alice, bob] = [TEXT; 2].map(project);
     let ticket =
@@ -30,6 +31,7 @@ fn peer_is_named_only_while_it_is_down() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn no_change_of_the_roster_breaks_the_policy() {
     let sandbox = project("");
     let [old, new] = [""; 2].map(|fields| project(fields).ok(["key", "show"]));
@@ -48,6 +50,7 @@ fn no_change_of_the_roster_breaks_the_policy() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn doctor_finds_each_fault_once() {
     for (fault, check) in [
         ("echo \"{ policy: { rule: 'bob' } }\" >../config/assize/config.jsonnet", "policy"),
@@ -65,6 +68,7 @@ fn doctor_finds_each_fault_once() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn files_for_others_respect_the_umask() {
     for (umask, modes) in [("027", "640\n750\n"), ("022", "644\n755\n"), ("077", "600\n700\n")] {
         let found = project(TEXT).script(&format!(
@@ -79,6 +83,7 @@ fn files_for_others_respect_the_umask() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn limited_address_space_gives_the_same_output() {
     let limited =
         project(TEXT).script("ulimit -v 4000000; assize build a; assize doctor | grep ulimit >&2");
@@ -86,6 +91,7 @@ fn limited_address_space_gives_the_same_output() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn node_starts_without_a_name_server() {
     let sandbox = project("");
     if sandbox.shell("unshare -rm true").code != 0 {
@@ -98,6 +104,7 @@ fn node_starts_without_a_name_server() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn doctor_finds_broken_programs_and_ports_in_use() {
     let sandbox = project("");
     sandbox.script("assize install numbers.numbers; assize doctor; rm ../home/bin/numbers; echo junk >../home/bin/numbers");
@@ -116,6 +123,7 @@ fn doctor_finds_broken_programs_and_ports_in_use() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn policy_in_use_needs_no_change() {
     let sandbox = project("");
     sandbox.configure("{ policy: 'one', share: [] }").ok(["policy", "use", "one"]);
@@ -123,6 +131,7 @@ fn policy_in_use_needs_no_change() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn command_of_another_tool_gets_a_suggestion() {
     let sandbox = project("");
     for (word, meant) in [
@@ -139,6 +148,7 @@ fn command_of_another_tool_gets_a_suggestion() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn finished_build_leaves_one_line_on_a_terminal() {
     let sandbox = project(
         "all: { ['n' + n]: tools.write({ name: 'n' + n, file: 'a', text: '' + n }) for n in std.range(1, 5) }",

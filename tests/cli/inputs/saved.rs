@@ -12,6 +12,7 @@ pub(crate) fn forms(text: &str) -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn each_form_of_a_file_gives_the_clean_result() {
     let sandbox = project(
         "text:: |||\n a\n b\n|||, toml:: assize.parseToml(importstr 'a.lock'), lua:: packages.lua.name",
@@ -60,6 +61,7 @@ fn each_form_of_a_file_gives_the_clean_result() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn repeated_key_in_a_policy_is_an_error() {
     let sandbox = project("");
     let policy = r#"{ "rule": "self", "rule": "one" }"#;
@@ -80,6 +82,7 @@ fn repeated_key_in_a_policy_is_an_error() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn data_keeps_its_bytes_when_it_is_also_code() {
     let sandbox = project("a: import 'a.json', b: import 'b.jsonnet'");
     sandbox.write("a.json", "1\r\n").write("b.jsonnet", "importbin 'a.json'");
@@ -87,6 +90,7 @@ fn data_keeps_its_bytes_when_it_is_also_code() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn pasted_ticket_equals_the_printed_one() {
     let ticket =
         project("").script("assize node start >&2; assize peer invite; assize node stop >&2");
@@ -108,6 +112,7 @@ fn pasted_ticket_equals_the_printed_one() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn keys_and_ids_in_capitals_are_accepted_and_stored_in_lower_case() {
     let sandbox = project("a: tools.write({ name: 'a', file: 'a', text: 'a' })");
     let key = project("").ok(["key", "show"]);
@@ -134,6 +139,7 @@ fn keys_and_ids_in_capitals_are_accepted_and_stored_in_lower_case() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn rule_may_name_everyone_or_a_roster_group() {
     let sandbox = project("");
     sandbox.script("rm $XDG_CONFIG_HOME/assize/config.jsonnet");
@@ -154,6 +160,7 @@ fn rule_may_name_everyone_or_a_roster_group() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn peer_is_removed_by_any_of_its_names() {
     let ticket =
         project("").script("assize node start >&2; assize peer invite; assize node stop >&2");
@@ -171,6 +178,7 @@ fn peer_is_removed_by_any_of_its_names() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn successful_build_shows_what_unpacking_left_out() {
     let sandbox = project("a: tools.unpack({ name: 'a', archive: assize.source('a.tar') })");
     let output = sandbox.script("ln -s /usr/share/compile; touch $'\\xe9'; tar -cf a.tar compile ?; assize build a -o result 2>&1; ls result");
@@ -181,6 +189,7 @@ fn successful_build_shows_what_unpacking_left_out() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn set_from_macos_on_gitlab_opens_with_new_and_old_pins() {
     let sandbox = project(
         "answer:: (import '@tools').answer, old:: (import '@tools/tools/build.jsonnet').answer",

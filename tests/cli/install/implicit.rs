@@ -85,6 +85,7 @@ fn distant_build_file_is_not_evaluated() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn toolchain_file_above_the_store_starts_no_program() {
     let sandbox = Sandbox::warm(ASSIZE);
     if sandbox.shell("rustup default").code != 0 {

@@ -7,6 +7,7 @@ fn club() -> Club {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn pinned_tools_outlive_the_first_mirror() {
     let club = club();
     club.found().ok("mkdir project; cd project; alice use app; rm -r $DEST/alice");
@@ -14,6 +15,7 @@ fn pinned_tools_outlive_the_first_mirror() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn link_names_a_mirror_that_has_its_version() {
     let club = club();
     // A link has room for three mirrors, and the new one is the fourth.
@@ -24,6 +26,7 @@ fn link_names_a_mirror_that_has_its_version() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn private_host_stays_allowed_without_the_mirror_of_the_link() {
     let club = club();
     club.found()
@@ -42,6 +45,7 @@ fn private_host_stays_allowed_without_the_mirror_of_the_link() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn founder_learns_that_a_member_has_not_pushed() {
     let club = club();
     club.ok("alice group start club --as alice --member bob=$(bob key show) --packages set \
@@ -56,6 +60,7 @@ fn founder_learns_that_a_member_has_not_pushed() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn silent_mirror_gets_one_short_line() {
     let club = club();
     let closed = tests::reserve_address();
@@ -69,6 +74,7 @@ fn silent_mirror_gets_one_short_line() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn refused_character_of_a_mirror_is_named() {
     let club = club();
     let start = "alice group start club --as alice --packages set --push $DEST/a@b -y --mirror";
@@ -81,6 +87,7 @@ fn refused_character_of_a_mirror_is_named() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn installer_may_contain_markers_of_the_workflow() {
     let command = "echo @link@ @member@ @install@ @archives@";
     club()
@@ -90,6 +97,7 @@ fn installer_may_contain_markers_of_the_workflow() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn search_can_list_only_what_the_group_builds() {
     let club = club();
     club.exits(4, "dave search --group").has("assize join");
@@ -100,6 +108,7 @@ fn search_can_list_only_what_the_group_builds() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn backup_has_what_a_private_group_needs() {
     let club = club();
     club.found().ok("echo t0ken | alice group login $URL; change

@@ -34,6 +34,7 @@ fn author_counts_for_one_package(club: &Club) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn vote_of_an_author_cannot_name_a_private_archive() {
     let club = Club::new(super::servers::Host::nginx(""));
     club.ok("alice publish -f set app; alice --json push $DEST --url $URL | jq -r .data.releases[0] >link

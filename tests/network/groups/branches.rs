@@ -19,6 +19,7 @@ const TO_FORMAT_1: &str = r#"old() {
 "#;
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn different_tools_merge_whatever_their_names() {
     let names = ["a", "a-b", "aa", "b", "B", "nul"];
     let club = team(&format!("{}=1.0 first=1.0", names.join("=1.0 ")));
@@ -40,6 +41,7 @@ fn different_tools_merge_whatever_their_names() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn moved_tools_and_new_links_merge() {
     let club = team("a=1.0 b=1.0 c=1.0");
     club.ok("cd work; dave use a b; commit; deliver a=2.0 b=2.0 c=2.0");
@@ -59,6 +61,7 @@ fn moved_tools_and_new_links_merge() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn same_tool_with_two_links_is_merged_by_use() {
     let club = team("a=1.0 b=1.0");
     club.ok("cd work; dave use a; commit");
@@ -74,6 +77,7 @@ fn same_tool_with_two_links_is_merged_by_use() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn real_conflict_names_both_versions_and_its_commands_work() {
     let club = team("a=1.0 b=1.0");
     club.ok("cd work; dave use a b; commit; deliver a=2.0 b=2.0; deliver a=3.0 b=3.0");
@@ -94,6 +98,7 @@ fn real_conflict_names_both_versions_and_its_commands_work() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn format_1_stays_until_a_tool_is_added_and_then_merges() {
     let club = team("a=1.0 b=1.0 c=1.0");
     club.ok(&format!("{TO_FORMAT_1} cd work; dave use a; old; commit; alice group change -y"));
@@ -110,6 +115,7 @@ fn format_1_stays_until_a_tool_is_added_and_then_merges() {
 
 /// A job that updates the tools may commit only that file.
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn format_1_stays_when_all_tools_move() {
     let club = team("a=1.0 b=1.0");
     club.ok(&format!("{TO_FORMAT_1} cd work; dave use a b; old; commit; deliver a=2.0 b=2.0"));
@@ -119,6 +125,7 @@ fn format_1_stays_when_all_tools_move() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn conflicts_in_format_1_are_merged_by_use() {
     let club = team("a=1.0 b=1.0 c=1.0");
     club.ok(&format!("{TO_FORMAT_1} cd work; dave use a; old; commit"));
@@ -137,6 +144,7 @@ fn conflicts_in_format_1_are_merged_by_use() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn worktree_shares_the_approval_but_an_impostor_does_not() {
     let club = team("a=1.0 b=1.0");
     club.ok("mkdir work/inner; cd work; dave use a; commit; git worktree add -q ../second; git worktree add -q ../third");

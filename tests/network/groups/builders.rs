@@ -75,6 +75,7 @@ fn lost_entries_stop_the_job(club: &Club) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn bucket_without_conditions_gets_no_key() {
     let club = Club::new(Host::rclone());
     club.exits(13, &format!("alice {SIGN} --new")).has("ignores conditional writes");
@@ -87,6 +88,7 @@ fn bucket_without_conditions_gets_no_key() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn failure_and_deadline_keep_the_other_votes() {
     let club = Club::new(Host::nginx(""));
     for (name, code) in [("trap", "unreachable"), ("spin", "(loop (br 0))")] {
@@ -118,6 +120,7 @@ pub(super) fn steps(workflow: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn second_of_two_workflow_runs_is_refused_by_git() {
     let club = Club::new(Host::nginx(""));
     found(&club);
@@ -148,6 +151,7 @@ fn second_of_two_workflow_runs_is_refused_by_git() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn workflow_whose_key_a_cache_can_reach_is_refused() {
     let club = Club::new(Host::nginx(""));
     let cache = "{ uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae, with: { path: a, key: a } }";

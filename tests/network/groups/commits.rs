@@ -50,6 +50,7 @@ fn confirm(club: &Club) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn guide_leads_from_a_commit_to_a_release() {
     let club = with_repository("");
     let people = ["ann", "ben", "cy", "job", "release"];
@@ -78,6 +79,7 @@ fn guide_leads_from_a_commit_to_a_release() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn workflow_builds_a_tag_and_its_release_waits_for_a_member() {
     let club = team();
     let workflow = club.ok("alice -q group workflow --as ci --commits app --install true | tee own.yml; check_workflows own.yml");
@@ -98,6 +100,7 @@ fn workflow_builds_a_tag_and_its_release_waits_for_a_member() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn dissent_ends_the_wait_of_a_release() {
     let club = team();
     confirm(&club);
@@ -112,6 +115,7 @@ fn dissent_ends_the_wait_of_a_release() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn sources_need_their_option_and_a_mirror_that_demands_a_login() {
     let club = team();
     club.ok(&format!(
@@ -136,6 +140,7 @@ fn sources_need_their_option_and_a_mirror_that_demands_a_login() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn member_repeats_a_commit_after_building_an_earlier_one_in_private() {
     let club = team();
     club.ok(&format!("cd app; alice build; echo two >main.c; {COMMIT}; job2 build --share; job2 {PUSH} --sources=public"));
@@ -146,6 +151,7 @@ fn member_repeats_a_commit_after_building_an_earlier_one_in_private() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn mirror_cannot_pass_one_action_for_another() {
     let club = team();
     club.ok(&format!("job1 {PUSH} --sources=public; set -- $DEST/ci/actions/*; mv $1 spare; mv $2 $1; mv spare $2"));
@@ -153,6 +159,7 @@ fn mirror_cannot_pass_one_action_for_another() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn job_signs_each_version_once() {
     let club = team();
     club.ok(&format!("job1 publish -f app --version 1.0 --hidden; job1 {PUSH}; dave search app"))
@@ -167,6 +174,7 @@ fn job_signs_each_version_once() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn nothing_that_assize_writes_becomes_a_source() {
     let club = team();
     confirm(&club);
@@ -187,6 +195,7 @@ fn nothing_that_assize_writes_becomes_a_source() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn missing_votes_name_the_uncommitted_file() {
     let club = team();
     confirm(&club);
@@ -219,6 +228,20 @@ fn missing_votes_name_the_uncommitted_file() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn commit_announces_a_new_set_like_a_checkout() {
+    // Without signed results, a user learns the new versions by evaluating both sets.
+    let club = with_repository("");
+    club.found_with("--format 2").ok("join dave; join erin");
+    club.ok("sed -i s/1.0/2.0/ set/build.jsonnet; change --packages set; push alice");
+
+    for command in ["dave fetch -f app app", "erin fetch -f app app --commit"] {
+        club.exits(10, command).has("app 1.0 → 2.0");
+    }
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn commit_equals_a_clean_checkout_with_a_submodule() {
     let club = with_repository("");
     club.ok(&format!(

@@ -3,6 +3,7 @@
 use super::{club::Club, servers::Host};
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn answer_from_votes_stays_with_its_store_and_policy() {
     let club = Club::new(Host::nginx(""));
     club.found()
@@ -17,6 +18,7 @@ fn answer_from_votes_stays_with_its_store_and_policy() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn false_answer_ends_with_its_vote() {
     let club = Club::new(Host::nginx(""));
     club.found().lie("carol");
@@ -31,6 +33,7 @@ fn false_answer_ends_with_its_vote() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn builder_gets_a_compiler_from_a_mirror_and_a_user_does_not() {
     let club = Club::new(Host::nginx(""));
     club.ok(r#"mv set/files.wasm .; assize nar dump files.wasm >files.nar; nar=$(alice store import - <files.nar | cut -c-56)
@@ -45,6 +48,7 @@ fn builder_gets_a_compiler_from_a_mirror_and_a_user_does_not() {
 /// The fixture has a mirror and a `group.json` of format 1. Its set uses the helpers for C and Rust,
 /// with a library that differs from every released one. Never regenerate it.
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn stored_group_keeps_its_derivations_and_votes() {
     let club = Club::new(Host::nginx(""));
     let fixture = tests::repository().join("tests/network/groups/format-1.tar.xz");

@@ -50,6 +50,7 @@ fn light_client_misses_no_dissent(club: &Club) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn whole_feed_arrives_without_ranges_and_despite_a_slow_mirror() {
     let club = Club::new(Host::nginx("max_ranges 0; location ~ /alice/feeds { limit_rate 8k; }"));
     grow(club.found_with("--format 2"), 0..12_000);
@@ -69,6 +70,7 @@ fn light_club() -> Club {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn excerpt_leads_to_the_branch_that_has_ended_a_split() {
     let club = light_club();
     club.ok("for draft in lost kept; do alice group draft $draft >$draft; alice -q group sign $draft -y; done
@@ -82,6 +84,7 @@ fn excerpt_leads_to_the_branch_that_has_ended_a_split() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn many_claims_about_one_action_need_the_whole_feed() {
     let club = light_club();
     (0..33).for_each(|_| grow(&club, 0..256));
@@ -89,6 +92,7 @@ fn many_claims_about_one_action_need_the_whole_feed() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn export_is_complete_or_fails() {
     let club = light_club();
     club.exits(20, "get carol/$(feed carol) >real; delete carol/$(feed carol); dave attest export carol -o all").has("only a part");
@@ -96,6 +100,7 @@ fn export_is_complete_or_fails() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn fork_before_a_later_checkpoint_is_proved() {
     let club = light_club();
     let home = club.machine("carol").sandbox.home().to_owned();
@@ -111,6 +116,7 @@ fn fork_before_a_later_checkpoint_is_proved() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn false_index_or_withheld_block_does_not_block_the_others() {
     let club = Club::new(Host::nginx(""));
     club.found_with("--format 2").ok(
@@ -143,6 +149,7 @@ fn false_index_or_withheld_block_does_not_block_the_others() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn light_client_misses_no_dissent_in_segments() {
     let club = Club::new(Host::nginx(""));
     grow(club.found(), 0..4000);

@@ -7,11 +7,13 @@ macro_rules! on_each_host {
             use $crate::groups::{club::Club, servers::Host};
 
             #[test]
+            #[ignore = "run `.ci/test tests/groups`"]
             fn nginx() {
                 super::$test(&Club::new(Host::nginx("")));
             }
 
             #[test]
+            #[ignore = "run `.ci/test tests/groups`"]
             fn minio() {
                 super::$test(&Club::new(Host::minio()));
             }

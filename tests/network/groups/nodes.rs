@@ -3,6 +3,7 @@
 use super::{club::Club, servers::Host};
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn rebuilders_of_a_document_supply_all_needed_votes() {
     let club = Club::new(Host::nginx(""));
     club.ok("alice node start; for who in bob carol erin; do $who node start --watch; done
@@ -17,6 +18,7 @@ fn rebuilders_of_a_document_supply_all_needed_votes() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn exported_roster_outlives_its_exporter() {
     let club = Club::new(Host::nginx(""));
     club.ok("for who in bob carol; do $who node start --watch; ticket=$($who peer invite)

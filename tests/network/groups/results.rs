@@ -98,6 +98,7 @@ fn dissent(club: &Club) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn daily_commands_need_no_set_and_no_old_votes() {
     let club = club();
     club.ok("dave search exits").has("app");
@@ -118,6 +119,7 @@ fn daily_commands_need_no_set_and_no_old_votes() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn dissent_on_an_inner_step_holds_in_a_tail_and_in_a_report() {
     let club = club();
     dissent(&club);
@@ -131,6 +133,7 @@ fn dissent_on_an_inner_step_holds_in_a_tail_and_in_a_report() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn retraction_of_an_inner_step_ends_an_entry_for_good() {
     let club = club();
     club.ok("change --policy '3 of alice,bob,carol'; push alice; for who in bob carol dave; do $who join club.group -y; done
@@ -143,6 +146,7 @@ fn retraction_of_an_inner_step_ends_an_entry_for_good() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn withheld_report_counts_as_a_possible_dissent() {
     let club = club();
     dissent(&club);
@@ -163,6 +167,7 @@ fn withheld_report_counts_as_a_possible_dissent() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn no_quorum_can_widen_the_access_of_a_program() {
     let club = club();
     for member in ["alice", "bob", "carol"] {
@@ -176,6 +181,7 @@ fn no_quorum_can_widen_the_access_of_a_program() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn member_exposes_an_entry_that_the_votes_do_not_bear_out() {
     let club = club();
     forge(&club, "carol", |_, details| _ = details.steps.remove(0));
@@ -185,6 +191,7 @@ fn member_exposes_an_entry_that_the_votes_do_not_bear_out() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn own_build_refutes_a_program_whose_steps_all_members_have_invented() {
     let club = club();
     club.ok("cp -r set other; printf '\\0\\2\\1x' >>other/app.wasm");
@@ -213,6 +220,7 @@ fn own_build_refutes_a_program_whose_steps_all_members_have_invented() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn unrelated_retraction_raises_no_alarm_and_a_stricter_policy_does() {
     let club = club();
     club.ok(
@@ -225,6 +233,7 @@ fn unrelated_retraction_raises_no_alarm_and_a_stricter_policy_does() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn new_vote_rewrites_only_the_end_of_a_long_feed() {
     let club = club();
     club.ok("touch mark; sleep 0.1; carol group build b; push carol
@@ -236,6 +245,7 @@ fn new_vote_rewrites_only_the_end_of_a_long_feed() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn format_changes_only_when_the_admins_ask() {
     let mut club = Club::new(Host::nginx(""));
     club.host.prelude += &format!("\n{HAS_SET}");

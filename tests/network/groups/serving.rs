@@ -29,6 +29,7 @@ const UNSHARED: &str = "cp -r set own; sed -i s/first/secret/ own/build.jsonnet
     path=archives/$(alice -q build -f own a | cut -c5-56)";
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn user_joins_and_installs_through_squid_and_nginx() {
     let (club, proxy) = club_with_proxy("");
 
@@ -44,6 +45,7 @@ fn user_joins_and_installs_through_squid_and_nginx() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn private_files_need_the_token_of_the_current_link() {
     let (club, _proxy) = club_with_proxy("--private");
 
@@ -64,6 +66,7 @@ fn private_files_need_the_token_of_the_current_link() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn client_from_the_specification_installs_a_name() {
     let (club, _proxy) = club_with_proxy("--private");
     let client = repository().join("tests/spec/reader/install.py");

@@ -176,6 +176,7 @@ fn watcher_sees_only_paths(club: &Club) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn fork_between_mirrors_voids_the_key() {
     let club = Club::new(Host::nginx(""));
     club.found().ok("carol key backup backup; erin key restore backup; erin attest publish --force; cp -r $DEST/carol fork");
@@ -187,6 +188,7 @@ fn fork_between_mirrors_voids_the_key() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn plain_server_and_rotated_key_work() {
     let club = Club::new(Host::nginx(
         "max_ranges 0; error_page 404 =403 /none; location = /none { return 403; }",
@@ -198,6 +200,7 @@ fn plain_server_and_rotated_key_work() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn hanging_private_and_oversized_mirrors_are_named() {
     let club = Club::new(Host::nginx(""));
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -217,6 +220,7 @@ fn hanging_private_and_oversized_mirrors_are_named() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn copied_key_stops_signing_and_an_old_fork_stops_nothing() {
     let club = Club::new(Host::nginx(""));
     club.found().ok("carol key backup backup; erin key restore backup; erin attest publish --force; erin group build b; erin -q push $DEST/carol

@@ -18,6 +18,7 @@ const NEWER: &str =
     "sed -i s/1.0/2.0/ set/build.jsonnet; change --packages set --delay 0s; push alice bob";
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn clone_gets_the_pinned_version_after_consent() {
     let club = team();
     club.ok(NEWER);
@@ -41,6 +42,7 @@ fn clone_gets_the_pinned_version_after_consent() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn accepted_tools_need_neither_mirrors_nor_fresh_members() {
     let club = team();
     club.ok("cd work; dave use greedy --yes; rm -r $DEST; dave store gc");
@@ -52,6 +54,7 @@ fn accepted_tools_need_neither_mirrors_nor_fresh_members() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn hooks_activate_only_what_was_approved() {
     for (shell, start) in [
         ("bash", r#"eval "$(assize hook bash)""#),
@@ -80,6 +83,7 @@ fn hooks_activate_only_what_was_approved() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn hooks_name_the_changes_of_a_checkout() {
     let club = team();
     club.ok(&format!("{NEWER}; cd work; dave use --update; dave use greedy --yes; cp -r . ../new"));
@@ -106,6 +110,7 @@ fn hooks_name_the_changes_of_a_checkout() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn pinned_tool_reports_later_dissent() {
     let club = team();
     club.ok("change --member erin=$(erin key show); push alice; join erin");
@@ -124,6 +129,7 @@ fn pinned_tool_reports_later_dissent() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn build_file_imports_the_set_of_the_group() {
     let club = team();
     club.sandbox.write("own/build.jsonnet", "{ shell:: { it: (import '@packages').greedy } }");
@@ -133,6 +139,7 @@ fn build_file_imports_the_set_of_the_group() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn commands_of_the_guide_work() {
     let club = team();
     club.ok("git init -q guide");
@@ -148,6 +155,7 @@ fn commands_of_the_guide_work() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn hooks_of_zsh_and_fish_follow_a_function_of_the_user() {
     let sandbox = tests::Sandbox::new(super::club::ASSIZE);
     sandbox.ok(["use", "numbers.numbers"]);

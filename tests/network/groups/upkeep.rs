@@ -7,6 +7,7 @@ fn club() -> Club {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn group_from_questions_survives_a_holiday() {
     let club = club();
     club.sandbox.configure("{ share: [] }");
@@ -22,6 +23,7 @@ fn group_from_questions_survives_a_holiday() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn founder_prepares_a_job() {
     let club = club();
     let start =
@@ -38,6 +40,7 @@ fn founder_prepares_a_job() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn job_on_a_small_disk_publishes_all_packages() {
     let club = club();
     if club.sandbox.shell("unshare -rm true").code != 0 {
@@ -55,6 +58,7 @@ fn job_on_a_small_disk_publishes_all_packages() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn finished_work_is_checked_again_after_a_retraction() {
     let club = club();
     club.found().ok("bob group build; bob group build").has("3 done").lacks(" built");
@@ -62,6 +66,7 @@ fn finished_work_is_checked_again_after_a_retraction() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn change_does_what_its_review_shows() {
     let club = club();
     let review = |options: &str| {
@@ -81,6 +86,7 @@ fn change_does_what_its_review_shows() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn fix_reaches_a_user_after_one_change_and_one_build() {
     let club = club();
     club.found().ok(
@@ -96,6 +102,7 @@ fn fix_reaches_a_user_after_one_change_and_one_build() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn split_is_announced_and_remembered() {
     let club = club();
     club.found().ok("join dave; for draft in one two; do alice group draft $draft >$draft; done; alice group sign one -y; alice group sign one -y").lacks("warning");
@@ -109,6 +116,7 @@ fn split_is_announced_and_remembered() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn cause_of_staleness_is_named_and_a_wrong_clock_is_repaired() {
     let club = club();
     club.found()

@@ -34,6 +34,7 @@ pub(super) fn team(programs: &str) -> Club {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn admin_and_users_see_each_changed_package() {
     let club = team("fmt=1.0 lint=1.0 old=1.0 same=1.0");
     club.ok("join erin; join bob; dave install fmt");
@@ -66,6 +67,7 @@ fn admin_and_users_see_each_changed_package() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn changed_sources_are_shown_although_all_versions_stay() {
     let club = team("fmt=1.0");
     club.ok("echo '// a comment' >>set/build.jsonnet; echo text >set/extra; publish >said 2>&1; cat said")
@@ -75,6 +77,7 @@ fn changed_sources_are_shown_although_all_versions_stay() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn second_admin_sees_the_versions_or_a_warning() {
     let club = team("fmt=1.0");
     club.ok("alice group draft --admin $(bob key show) >next; join bob; for who in alice bob; do $who group sign next -y; done
@@ -86,6 +89,7 @@ fn second_admin_sees_the_versions_or_a_warning() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn missing_set_does_not_block_adoption() {
     let club = team("fmt=1.0");
     club.ok("dave install fmt; offer fmt=2.0; publish");
@@ -98,6 +102,7 @@ fn missing_set_does_not_block_adoption() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn node_logs_the_versions_and_supplies_earlier_ones() {
     let club = Club::new(Host::nginx(""));
     club.ok(&format!(
@@ -111,6 +116,7 @@ fn node_logs_the_versions_and_supplies_earlier_ones() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn one_tool_moves_and_the_others_stay() {
     let club = team("fmt=1.0 lint=1.0 doc=1.0 old=1.0");
     club.ok("cd work; dave use fmt lint old; deliver fmt=2.0 lint=2.0 doc=2.0 new=2.0");
@@ -133,6 +139,7 @@ fn one_tool_moves_and_the_others_stay() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn newcomer_pins_a_version_from_before_joining() {
     let club = team("fmt=1.0 lint=1.0");
     club.ok(
@@ -152,6 +159,7 @@ fn newcomer_pins_a_version_from_before_joining() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn waiting_set_is_named_and_never_taken_silently() {
     let club = team("fmt=1.0");
     club.ok(
@@ -171,6 +179,7 @@ fn waiting_set_is_named_and_never_taken_silently() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn replacing_a_member_names_the_gap_and_the_mirror() {
     let club = team("fmt=1.0");
     club.ok("alice group change --member bob=$(bob key show) --mirror $URL/bob -y; renew; join bob; bob group build --push $DEST/bob");

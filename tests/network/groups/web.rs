@@ -18,6 +18,7 @@ fn alone(club: &Club, bytes: u64) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn votes_and_pushes_pass_squid() {
     let proxy = Host::squid();
     let mut club = Club::new(Host::minio());
@@ -57,6 +58,7 @@ fn unreliable(server: SocketAddr) -> SocketAddr {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn broken_downloads_continue_with_and_without_ranges() {
     for (directives, has_ranges) in [("", true), ("max_ranges 0;", false)] {
         let mut club = Club::new(Host::nginx(directives));
@@ -70,6 +72,7 @@ fn broken_downloads_continue_with_and_without_ranges() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn passing_fault_is_awaited_and_starts_no_build() {
     let club = Club::new(Host::nginx("if (-f $request_filename.busy) { return 503; }"));
     alone(&club, 1);
@@ -92,6 +95,7 @@ fn passing_fault_is_awaited_and_starts_no_build() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn declined_upgrade_builds_no_package() {
     let club = Club::new(Host::nginx(""));
     club.ok("echo '+ { other: super.app, packageIndex:: { [name]: { cost: { builds: 3, cpuSeconds: 600, memoryMiB: 1, sizeMiB: 1 } } for name in [\"app\", \"other\"] } }' >>set/build.jsonnet
@@ -106,6 +110,7 @@ fn declined_upgrade_builds_no_package() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn long_build_needs_consent_on_a_terminal() {
     let club = Club::new(Host::nginx(""));
     club.ok("echo '+ { packageIndex:: { app: { cost: { builds: 3, cpuSeconds: 600, memoryMiB: 1, sizeMiB: 1 } } } }' >>set/build.jsonnet
@@ -124,6 +129,7 @@ fn long_build_needs_consent_on_a_terminal() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn login_reaches_only_its_mirror() {
     let other = Host::nginx("");
     let club = Club::new(Host::nginx(&format!(
@@ -147,6 +153,7 @@ fn login_reaches_only_its_mirror() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn refused_login_is_named_with_its_source() {
     let club =
         Club::new(Host::nginx(r#"if ($http_authorization != "Bearer new") { return 401; }"#));
@@ -166,6 +173,7 @@ fn refused_login_is_named_with_its_source() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn denial_is_named_even_if_it_concerns_only_archives() {
     let club = Club::new(Host::nginx(
         r#"location = /gate { return 200 "<!doctype html><form></form>"; }
@@ -194,6 +202,7 @@ fn denial_is_named_even_if_it_concerns_only_archives() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn mirror_suits_static_hosts() {
     let club =
         Club::new(Host::nginx("location / { try_files $uri $uri/ /club/alice/index.html; }"));
@@ -213,6 +222,7 @@ fn mirror_suits_static_hosts() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn cached_feed_is_no_forgery() {
     let club = Club::new(Host::nginx(""));
     club.found().ok("get carol/$(feed carol) >old; carol group build b; push carol; put carol/$(feed carol) old; join dave; dave why a")

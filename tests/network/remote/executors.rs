@@ -3,38 +3,44 @@
 use super::site::Site;
 
 #[test]
+#[ignore = "run `.ci/test tests/cluster`"]
 fn local() {
     Site::new().ok("without_cluster");
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/cluster`"]
 fn buildgrid() {
     Site::buildgrid().ok("with_buildgrid");
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/cluster`"]
 fn justbuild() {
     Site::justbuild().ok("with_justbuild");
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/cluster`"]
 fn inputs_travel_once_and_modules_are_compiled_once() {
     Site::justbuild().ok("travel_once");
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/cluster`"]
 fn certificates_and_tokens() {
     Site::justbuild().ok("certificates_and_tokens");
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/cluster`"]
 fn unsafe_settings_are_refused() {
     Site::new().ok("unsafe_settings");
 }
 
 /// Needs the store of the proof `rust/compiler`.
 #[test]
-#[ignore = "compiles clang and rustc on the cluster"]
+#[ignore = "run `.ci/prove rust/elsewhere`"]
 fn rust_and_c_are_compiled_on_the_cluster() {
     let site = Site::buildgrid();
     tests::copy_dir(&tests::cache().join("rust/home"), &site.sandbox.project().join("alice"));
@@ -51,7 +57,7 @@ fn rust_and_c_are_compiled_on_the_cluster() {
 }
 
 #[test]
-#[ignore = "needs the package set"]
+#[ignore = "run `.ci/prove set/scripts`"]
 fn set_runs_scripts_on_the_cluster() {
     let site = Site::justbuild();
     site.sandbox.write("build.jsonnet", "local packages = import '@packages'; { a: packages.sh.run({

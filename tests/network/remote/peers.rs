@@ -11,11 +11,13 @@ fn circle(willing: &str) -> Site {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/cluster`"]
 fn one_build_yields_a_quorum_and_no_more() {
     circle("bob carol dave erin").ok("one_quorum");
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/cluster`"]
 fn result_is_right_although_one_builder_dies_and_one_lies() {
     let site = circle("bob carol dave erin");
     let [bob, plain] = ["bob", "plain"].map(|name| {
@@ -38,12 +40,14 @@ fn result_is_right_although_one_builder_dies_and_one_lies() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/cluster`"]
 fn builder_works_only_for_listed_nodes() {
     let site = circle("bob");
     site.ok("unlisted_node");
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/cluster`"]
 fn fetch_gets_a_quorum_too() {
     circle("bob carol dave erin").ok("quorum_for_fetch");
 }

@@ -1,4 +1,7 @@
-"""Runs docs/packaging/editor.md with the real clangd and jsonnet. Needs `assize` on the PATH."""
+"""Runs docs/packaging/editor.md with the real clangd and jsonnet.
+
+usage: tests/packages/fixture run python3 -B tests/packages/editor
+"""
 
 import os
 import re
@@ -8,7 +11,7 @@ import unittest
 from pathlib import Path
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs/packaging/editor.md"
-STORE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "assize-tests/set")
+STORE = os.environ["ASSIZE_FIXTURE"]
 
 CHECK = "clangd --compile-commands-dir=.assize-editor --tweaks= --check="
 SOURCE = """#include <zlib.h>
@@ -50,6 +53,18 @@ class Editor(unittest.TestCase):
     def test_library_and_package_set_are_standard_jsonnet(self):
         self.shell("""assize init && assize build --editor && find -L .assize-editor -name '*sonnet' >files
             grep -q rust/modules files && xargs -n 1 jsonnetfmt <files""")
+
+    def test_each_kind_of_new_project_is_formatted(self):
+        for name, files in {
+            "empty": "true",
+            "make": "touch Makefile",
+            "cargo": "cargo init -q --vcs none --name app",
+            "plain": "echo 'int main(void) {}' >main.c",
+        }.items():
+            with self.subTest(name):
+                self.shell(f"mkdir {name} && cd {name} && {files} && assize init")
+                file = self.here / name / "build.jsonnet"
+                self.assertEqual(self.shell(f"jsonnetfmt '{file}'"), file.read_text())
 
     def test_clangd_gets_flags_dependencies_and_the_headers_in_the_project(self):
         self.project("""cc.program({ name: 'app', objects: cc.units({ name: 'app', src: assize.source('.'),

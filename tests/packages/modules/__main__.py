@@ -3,6 +3,7 @@
 usage: python3 -B tests/packages/modules [CLASS]...
 
 `assize` must be on the PATH. The store of `.ci/prove rust/compiler` keeps the builds between runs.
+The class `C` needs no Rust compiler, so it also works under `tests/packages/fixture run`.
 """
 
 import functools
@@ -24,6 +25,7 @@ from interface import differences, interface, sections
 HERE = Path(__file__).resolve().parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))
 KEPT = CACHE / "assize-tests/rust"
+STORE = os.environ.get("ASSIZE_FIXTURE", KEPT / "home")
 PYTHON = CACHE / "assize-ci/tools/python/bin/python"
 MANUAL = (HERE.parents[2] / "docs/packaging/modules.md").read_text()
 RELEASES = (HERE.parents[2] / "docs/packaging/releases.md").read_text()
@@ -38,7 +40,7 @@ class Project(unittest.TestCase):
         self.project.mkdir()
         self.write("../assize/config.jsonnet", "{ baselineCompiler: false, share: [] }")
         self.env = os.environ | {
-            "ASSIZE_HOME": KEPT / "home", "ASSIZE_CACHE": KEPT / "home", "XDG_CONFIG_HOME": self.top,
+            "ASSIZE_HOME": STORE, "ASSIZE_CACHE": STORE, "XDG_CONFIG_HOME": self.top,
             "CARGO_TARGET_DIR": KEPT / "modules", "NO_COLOR": "1",
             # The native clang has no headers for WASI.
             "CFLAGS": "-ffreestanding",

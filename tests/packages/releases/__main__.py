@@ -1,6 +1,6 @@
 """Executes docs/packaging/releases.md with real registries. Nothing here needs the Rust compiler.
 
-usage: PYTHON -B tests/packages/releases [CLASS]...
+usage: tests/packages/fixture run PYTHON -B tests/packages/releases [CLASS]...
 
 PYTHON is that of `.ci/setup publishing`, and `assize` must be on the PATH.
 """
@@ -23,7 +23,7 @@ import yaml
 
 MANUAL = (Path(__file__).resolve().parents[3] / "docs/packaging/releases.md").read_text()
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))
-KEPT = CACHE / "assize-tests/set"
+STORE = os.environ["ASSIZE_FIXTURE"]
 IMPORTS = "local assize = import 'assize.libsonnet', packages = import '@packages';"
 EMPTY = b"\0asm\1\0\0\0"
 # The password is `token`.
@@ -43,7 +43,7 @@ class Project(unittest.TestCase):
         self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.project = self.top / "app"
         self.env = os.environ | {
-            "ASSIZE_HOME": KEPT, "ASSIZE_CACHE": KEPT, "XDG_CONFIG_HOME": self.top, "NO_COLOR": "1",
+            "ASSIZE_HOME": STORE, "ASSIZE_CACHE": STORE, "XDG_CONFIG_HOME": self.top, "NO_COLOR": "1",
             "DOCKER_CONFIG": self.top / "docker",
         }
         self.write("../assize/config.jsonnet", "{ share: [] }")

@@ -56,6 +56,7 @@ impl Drop for Tmux<'_> {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn packager_mends_a_build_in_tmux() {
     let fields = "env:: { COLOUR: 'red' }, preparePhase:: 'echo prepared >>notes',";
     let spin = "int dprintf(int, const char *, ...); int main(void) { dprintf(2, \"spins\\n\"); for (;;); }";
@@ -83,6 +84,7 @@ fn packager_mends_a_build_in_tmux() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn ctrl_c_opens_the_shell_in_a_build_that_hangs() {
     let fields = "checkPhase:: 'touch begun; echo hangs; until [ -e ready ]; do :; done'";
     let sandbox = project(fields, &[("Makefile", "tool:\n"), ("tool.c", "int main(void) {}")]);
@@ -101,6 +103,7 @@ fn ctrl_c_opens_the_shell_in_a_build_that_hangs() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn shell_opens_at_each_moment_and_stores_nothing() {
     let sandbox = project("", &[("Makefile", "tool:\n"), ("tool.c", "int main(void) {}")]);
     let look = "echo * /out/bin/*.wasm\nexit 7\n";
@@ -119,6 +122,7 @@ fn shell_opens_at_each_moment_and_stores_nothing() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn patch_has_new_changed_and_deleted_files() {
     let files = [("Makefile", "tool:\n"), ("a b", "1\r\n2"), ("old", "1\n"), ("raw", "\0")];
     let sandbox = project("", &files);
@@ -133,6 +137,7 @@ fn patch_has_new_changed_and_deleted_files() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn editor_can_create_a_file() {
     let sandbox = project("", &[("Makefile", "tool:\n")]);
     let mut command = sandbox.command(["build", "tool", "--shell=start"]);
@@ -143,6 +148,7 @@ fn editor_can_create_a_file() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn shell_names_what_the_patch_cannot_have() {
     let fields = "preparePhase:: 'echo 2 | tee notes generated'";
     let sandbox = project(fields, &[("notes", "1\n"), ("old", "1\n")]);
@@ -154,6 +160,7 @@ fn shell_names_what_the_patch_cannot_have() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn shell_opens_where_a_patch_fails() {
     let sandbox = project("patches:: [assize.source('old.patch')]", &[("notes", "present\n")]);
     sandbox.write("old.patch", "--- a/notes\n+++ b/notes\n@@ -1 +1 @@\n-1\n+2\n");
@@ -163,6 +170,7 @@ fn shell_opens_where_a_patch_fails() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn shell_opens_in_failed_dependency_that_has_no_script() {
     let sandbox = project("", &[("tool.c", MAIN)]);
     let output = shell(&sandbox, "units", "failure", "edit /in/src/tool.c\nstep 1 && ls /out\n");
@@ -172,6 +180,7 @@ fn shell_opens_in_failed_dependency_that_has_no_script() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn code_of_the_build_controls_neither_terminal_nor_editor() {
     let script =
         "printf '\\033]0;title\\a'; printf 'edit /build/tool.c' >/tmp/.shell/request; read -r a";
@@ -186,6 +195,7 @@ fn code_of_the_build_controls_neither_terminal_nor_editor() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn failure_names_its_cure() {
     let sandbox = project("", &[("Makefile", "tool:\n"), ("tool.c", "#include <zlib.h>")]);
     sandbox.fails(&["build", "tool"], 100, &["`packages.zlib` has `zlib.h`"]);
@@ -199,6 +209,7 @@ fn failure_names_its_cure() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn makefile_can_throw_ask_for_a_runtime_and_link_a_second_name() {
     let makefile = "tool:
 check:

@@ -1,9 +1,8 @@
 //! Tests with real software: the package set, which is built from source by compilers that run as
 //! WebAssembly.
 //!
-//! clang is downloaded and compiled to machine code only once, and kept in a persistent directory.
-//! jq, xz, QuickJS and libc++ are also kept there, and are rebuilt only when their inputs change.
-//! Everything else is rebuilt on every test run.
+//! The store of `tests/packages/fixture` has clang and some packages, which are rebuilt only when
+//! their inputs change. Everything else is rebuilt on every test run.
 
 mod debugging;
 mod system;
@@ -11,62 +10,15 @@ mod system;
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::{LazyLock, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::LazyLock,
 };
 
 use tests::{
-    Sandbox, cache, copy_dir,
+    Sandbox, cache, copy_dir, copy_fixture,
     machine::Machine,
     manual::{blocks, commands},
     repository, run_with_stdin,
 };
-
-/// Locks the persistent store with clang. `port.rs` uses that store too, and a copy would fail if a
-/// build changed the store meanwhile.
-pub(crate) fn lock_persistent_store() -> MutexGuard<'static, ()> {
-    static LOCK: Mutex<()> = Mutex::new(());
-    LOCK.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Returns a store that contains clang. The store persists between runs, because clang takes a long
-/// time to download and compile.
-fn store_with_clang() -> &'static Path {
-    static WARM: OnceLock<PathBuf> = OnceLock::new();
-    WARM.get_or_init(|| {
-        let home = cache().join("home");
-        for client in ["npm", "pip", "cargo"] {
-            let found = std::process::Command::new(client).arg("--version").output();
-            assert!(
-                found.is_ok(),
-                "{client} not found: these tests fetch packages with npm, pip and cargo"
-            );
-        }
-        let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
-        sandbox.configure("{ baselineCompiler: false }");
-        // Building `hello` runs clang. Before its first run, clang is compiled to machine code.
-        sandbox.ok([
-            "build",
-            "-f",
-            &packages(),
-            "hello",
-            "clang",
-            "sysroot",
-            "jq",
-            "xz",
-            "quickjs",
-            "libcxx",
-            "sh.check.programs",
-        ]);
-        // The engine may have changed since these packages were built.
-        sandbox.ok(["build", "-f", &packages(), "--rebuild", "hello"]);
-        home
-    })
-}
-
-fn copy_store_with_clang(to: &Path) {
-    let _lock = lock_persistent_store();
-    copy_dir(store_with_clang(), to);
-}
 
 /// Returns a store in which this test run has built the packages that the tests use. Their hashes
 /// must match those in `proved.txt`.
@@ -78,7 +30,7 @@ fn store_with_packages() -> &'static Path {
         if home.exists() {
             fs::remove_dir_all(&home).expect("the store of an earlier run can be deleted");
         }
-        copy_store_with_clang(&home);
+        copy_fixture(&home);
         let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
         sandbox.configure("{ baselineCompiler: false }");
         let used = "hello minigzip lua sqlite primes jq jq.check xz quickjs";
@@ -115,6 +67,7 @@ fn build(sandbox: &Sandbox, attribute: &str) -> String {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn commands_of_a_script_keep_their_machine_code() {
     let sandbox = sandbox();
     let module =
@@ -133,6 +86,7 @@ fn commands_of_a_script_keep_their_machine_code() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn lua_runs_and_builds() {
     let sandbox = sandbox();
     let packages = packages();
@@ -146,6 +100,7 @@ fn lua_runs_and_builds() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn scripts_are_reproducible_and_name_their_failures() {
     let sandbox = sandbox();
     for check in ["sh.check.language", "sh.check.programs"] {
@@ -177,6 +132,7 @@ fn scripts_are_reproducible_and_name_their_failures() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn time_limit_names_the_running_command() {
     let sandbox = sandbox();
     let script = r#"script: "awk 'BEGIN { while (1); }'", limits: { seconds: 5 }"#;
@@ -187,6 +143,7 @@ fn time_limit_names_the_running_command() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn program_that_needs_its_alarm_is_stopped() {
     let sandbox = sandbox();
     sandbox.write("a/Makefile", "check: spin\n\t./spin\n");
@@ -197,6 +154,7 @@ fn program_that_needs_its_alarm_is_stopped() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn keep_going_shows_each_error() {
     let sandbox = sandbox();
     sandbox.write("a/one.c", "#error first").write("a/two.c", "#error second").ok(["init", "a"]);
@@ -210,6 +168,7 @@ fn keep_going_shows_each_error() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn call_with_another_signature_fails_the_build() {
     let sandbox = sandbox();
     sandbox.write("made/Makefile", "LDFLAGS = -s\nmain: main.o greet.o\n");
@@ -223,6 +182,7 @@ fn call_with_another_signature_fails_the_build() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn init_uses_the_makefile() {
     let sandbox = sandbox();
     sandbox
@@ -236,6 +196,7 @@ fn init_uses_the_makefile() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn minigzip_round_trips_and_detects_damage() {
     let sandbox = sandbox();
     let packages = packages();
@@ -260,6 +221,7 @@ fn minigzip_round_trips_and_detects_damage() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn sqlite_stores_and_queries_data() {
     let sandbox = sandbox();
     let packages = packages();
@@ -275,6 +237,7 @@ fn sqlite_stores_and_queries_data() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn xz_replaces_files_and_restores_them() {
     let sandbox = sandbox();
     let text = "assize ".repeat(1000);
@@ -286,6 +249,7 @@ fn xz_replaces_files_and_restores_them() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn quickjs_runs_scripts() {
     let script = "try { null.x } catch { console.log(2n ** 64n + '', /a+/.exec('baa')[0]) }";
     assert_eq!(sandbox().ok(["run", "quickjs", "--", "-e", script]), "18446744073709551616 aa\n");
@@ -307,6 +271,7 @@ fn write_c_project(sandbox: &Sandbox, value: &str) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn changed_file_is_compiled_alone() {
     let sandbox = sandbox();
     write_c_project(&sandbox, "{ sum: program(cc, 'sum', ['main.c', 'add.c']) }");
@@ -330,6 +295,7 @@ fn changed_file_is_compiled_alone() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn changed_comment_in_header_recompiles_only_its_readers() {
     let sandbox = sandbox();
     write_c_project(
@@ -367,6 +333,7 @@ fn changed_comment_in_header_recompiles_only_its_readers() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn changed_system_layer_repeats_only_links() {
     let sandbox = sandbox();
     // bc runs its `configure`, awk, and a first version of itself.
@@ -402,6 +369,7 @@ fn changed_system_layer_repeats_only_links() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn streams_have_large_buffers_by_default() {
     let sandbox = sandbox();
     sandbox.ok(["build", "-f", &packages(), "fast.check"]);
@@ -425,6 +393,7 @@ fn streams_have_large_buffers_by_default() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn pattern_without_match_fails() {
     let sandbox = sandbox();
     write_c_project(&sandbox, "{ a: program(cc, 'a', ['*.c', '*.cc']) }");
@@ -432,6 +401,7 @@ fn pattern_without_match_fails() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn stack_is_large_and_overflow_traps() {
     let sandbox = sandbox();
     write_c_project(&sandbox, "{ deep: program(cc, 'deep', ['deep.c']) }");
@@ -447,6 +417,7 @@ fn stack_is_large_and_overflow_traps() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn features_of_a_library_reach_the_linker() {
     let sandbox = sandbox();
     write_c_project(
@@ -472,6 +443,7 @@ fn features_of_a_library_reach_the_linker() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn compiled_programs_start_in_cwd() {
     let sandbox = sandbox();
     let program = r#"#include <stdio.h>
@@ -495,6 +467,7 @@ fn compiled_programs_start_in_cwd() {
 
 /// Listing the packages must not fetch anything, so this test runs offline in an empty store.
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn catalogue_is_up_to_date() {
     let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
     sandbox.configure("{ fetch: { offline: true } }");
@@ -516,6 +489,7 @@ fn catalogue_is_up_to_date() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn overlay_reaches_dependent_packages() {
     let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
     sandbox.write(
@@ -529,6 +503,7 @@ fn overlay_reaches_dependent_packages() {
 
 /// Builds the example project in packages/README.md.
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn example_project_has_documented_output() {
     let manual =
         fs::read_to_string(repository().join("packages/README.md")).expect("packages/README.md");
@@ -542,6 +517,7 @@ fn example_project_has_documented_output() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn publishing_manual_has_documented_output() {
     let manual =
         fs::read_to_string(repository().join("docs/guides/publish.md")).expect("the manual");
@@ -553,7 +529,7 @@ fn publishing_manual_has_documented_output() {
             .configure("{ share: [], network: { listen: ['/ip4/127.0.0.1/tcp/0'], mdns: false } }");
     }
     for builder in [alice, bob] {
-        copy_store_with_clang(builder.home());
+        copy_fixture(builder.home());
         builder.script("rm -r $ASSIZE_HOME/keys");
     }
     alice.write("tally/src/main.c", blocks(&manual, "c").concat());
@@ -571,6 +547,7 @@ fn publishing_manual_has_documented_output() {
 /// Builds again with baseline code. Assize fails if an output or a transcript differs from the
 /// recorded one, which is from optimized code.
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 #[cfg(target_arch = "x86_64")]
 fn baseline_code_gives_same_results() {
     let sandbox = sandbox();
@@ -594,6 +571,7 @@ fn baseline_code_gives_same_results() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn install_manual_has_documented_output() {
     let manual = fs::read_to_string(repository().join("docs/guides/use.md")).expect("the manual");
     // `tests/cli/listening.rs` and `components.rs` test the rest, with programs of their own.
@@ -602,6 +580,7 @@ fn install_manual_has_documented_output() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn access_manual_has_documented_output() {
     follow_in_home(
         &fs::read_to_string(repository().join("docs/guides/access.md")).expect("the manual"),
@@ -610,6 +589,7 @@ fn access_manual_has_documented_output() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn tutorial_has_documented_output() {
     let read = |path| fs::read_to_string(repository().join(path)).expect("the page");
     follow_in_home(&read("docs/tutorial.md"), 26);
@@ -643,6 +623,7 @@ fn follow_in_home(manual: &str, commands_min: usize) {
 
 /// Runs the commands in the README exactly as they are written.
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn readme_commands_have_documented_output() {
     let readme = fs::read_to_string(repository().join("README.md")).expect("README.md");
     let package =

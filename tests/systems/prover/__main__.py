@@ -1,6 +1,9 @@
 """Tests `.ci/prove` in a repository with a few small claims. `assize` must be on the PATH."""
 
+import fcntl
+import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -12,6 +15,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.append(str(ROOT / ".ci/proofs"))
+import logs  # noqa: E402
 import rust_tests  # noqa: E402
 from claims import Claim, Claims, Failure  # noqa: E402
 
@@ -49,6 +53,8 @@ class Prove(unittest.TestCase):
         shutil.copy(ROOT / "packages/stage0/seeds/files.wasm", self.root / "packages")
         subprocess.run(f"git init -q && {COMMIT}", shell=True, cwd=self.root, check=True)
         self.env = os.environ | {"XDG_CACHE_HOME": str(self.top), "ASSIZE": shutil.which("assize")}
+        # The log then shows the order in which the groups begin.
+        self.env["ASSIZE_PARALLEL_GROUPS"] = "1"
 
     def write(self, files):
         for name, text in files.items():
@@ -164,24 +170,88 @@ class Prove(unittest.TestCase):
         self.edit("x/group", seconds="500")
         self.write({"b": "new"})
         self.assertIn("changed (1): x/large", self.prove("x/*", "--again", "--for", "600"))
-        self.assertEqual((self.ran, self.rows()["x/group"]["seconds"]), (["plain", "group"], "500"))
+        self.assertEqual((self.ran, self.rows()["x/group"]["seconds"]), (["group", "plain"], "500"))
+
+    def commit(self, files):
+        self.write(files)
+        subprocess.run(f"git add -A && {COMMIT}", shell=True, cwd=self.root, check=True)
+        return subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD"], cwd=self.root, text=True).strip()
+
+    def test_change_to_code_runs_the_oldest_group_first_and_packages_last(self):
+        self.prove()
+        older, newer = self.commit({}), self.commit({})
+        for file in ["store/src/lib.rs", "packages/stage0/main.rs", "Cargo.lock", "tests/network/lab/peers.py"]:
+            self.commit({file: "new", "c": file, "packages/texts.json": f'{{"one": "{file}", "two": "2"}}'})
+            for first, second in [("group", "other-group"), ("other-group", "group")]:
+                self.edit(f"x/{first}", commit=older)
+                self.edit(f"x/{second}", commit=newer)
+                said = self.prove("--since", "HEAD~")
+                self.assertEqual(self.ran[:2], [first, second], file)
+                self.assertLess(said.index(f"proved x/{second}"), said.index("proving one"))
+
+    def test_change_to_packages_alone_runs_them_before_the_groups(self):
+        self.prove()
+        self.commit({})
+        self.commit({"packages/texts.json": '{"one": "new", "two": "2"}', "docs/catalogue.md": "new"})
+        begun = re.findall(r"proving (\S+)", self.prove("--since", "HEAD~"))
+        self.assertEqual(begun[0], "one")
+        self.assertCountEqual(begun[1:3], ["x/group", "x/other-group"])
 
     def test_changed_paths_go_first_and_each_commit_shuffles_the_rest(self):
-        subprocess.run(f"git add a b && {COMMIT}", shell=True, cwd=self.root, check=True)
-        orders = set()
+        self.commit({})
+        firsts = set()
         for number in range(40):
-            self.write({"c": str(number)})
-            subprocess.run(f"git add c && {COMMIT}", shell=True, cwd=self.root, check=True)
+            self.commit({"c": str(number), "tests/proved.txt": ""})
             self.prove("x/*", "--since", "HEAD~", "--except", "x/large")
-            self.assertCountEqual(self.ran, ["plain", "group", "other-group", "small"])
-            orders.add(" ".join(self.ran[:2]))
-            if len(orders) > 1:
+            self.assertEqual(self.ran[2:], ["plain", "small"])
+            firsts.add(self.ran[0])
+            if len(firsts) > 1:
                 break
-        self.assertEqual(orders, {"plain group", "plain other-group"})
+        self.assertEqual(firsts, {"group", "other-group"})
 
-        self.write({"a": "new"})
-        self.prove("x/*", "--since", "HEAD", "--except", "x/large")
-        self.assertRegex(" ".join(self.ran), "^small (other-)?group ")
+    def test_groups_run_side_by_side_after_their_fixture_and_are_recorded(self):
+        meet = "[ -e ../built ]; touch ../{0}; until [ -e ../{1} ]; do sleep 0.1; done"
+        self.write({"tests/proofs.toml": CLAIMS + f"""
+            proofs."g/fixture" = {{ run = "echo fixture >>../log; sleep 1; touch ../built", group = true }}
+            proofs."g/left" = {{ run = "{meet.format('left', 'right')}", group = true, needs = ["g/fixture"] }}
+            proofs."g/right" = {{ run = "{meet.format('right', 'left')}", group = true, needs = ["g/fixture"] }}
+            proofs."g/broken" = {{ run = ["true", "echo the cause; false"], group = true }}
+        """})
+        self.env["ASSIZE_PARALLEL_GROUPS"] = "2"
+        said = self.prove("g/*", "--timeout", "300", code=1)
+
+        self.assertEqual(self.ran, ["fixture"])
+        results = {name: row["result"] for name, row in self.rows().items()}
+        self.assertEqual(results, {"g/fixture": "ok", "g/left": "ok", "g/right": "ok", "g/broken": "failed"})
+        self.assertRegex(said, r"the cause\nFAILED g/broken false")
+        self.assertRegex(said, r"slowest tests:\n(.*\n)*.* s  g/fixture ")
+
+    def test_compiler_is_built_only_if_the_store_lacks_a_locked_file(self):
+        def assize(script):
+            env = self.env | {"ASSIZE_HOME": str(self.top / "assize-tests/tools"), "XDG_CONFIG_HOME": str(self.top)}
+            return subprocess.check_output(script, shell=True, cwd=self.root, env=env, text=True).split()[0]
+
+        self.write({"cc": "compiler", "lib": "library", "tests/proofs.toml": CLAIMS + """
+            proofs."c/user" = { run = "cat $ASSIZE_TESTS/made/cc >>../log", needs = ["c/recipe"] }
+            [proofs."c/recipe"]
+            run = "mkdir -p $ASSIZE_TESTS/made; echo recipe >>../log; echo built >$ASSIZE_TESTS/made/cc"
+            needs = ["x/small"]
+            compiler = { locked = "locked.json", store = "tools", directory = "made" }
+        """})
+        locked = {name: {"archive": assize(f"assize nar hash {name}") + "+1"} for name in ["cc", "lib"]}
+        self.write({"locked.json": json.dumps(locked)})
+
+        assize("assize nar dump cc | assize store import -")
+        self.prove("c/user")
+        self.assertEqual(self.ran, ["small", "recipe", "built"])
+
+        assize("assize nar dump lib | assize store import -")
+        self.edit("c/recipe", seconds="9999", date="2000-01-01")
+        self.prove("c/user", "--for", "600")
+        self.assertEqual((self.ran, self.rows()["c/recipe"]["date"]), (["compiler"], "2000-01-01"))
+
+        self.prove("c/recipe")
+        self.assertEqual(self.ran, ["small", "recipe"])
 
     def test_package_from_another_store_is_recorded_and_no_other_is_built(self):
         member = self.top / "member"
@@ -211,23 +281,33 @@ class Tiers(unittest.TestCase):
         paths = [path for claim in Claims().written for path in claim.paths]
         subprocess.run(["git", "ls-files", "--error-unmatch", *paths], cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
 
-    def test_each_test_has_one_owner(self):
-        whole, part = Claim("whole", tests=["a/b"]), Claim("part", tests=["a/b::x*", "a/c::y"])
-        tests = ["x1", "x2", "y"]
-        for suite, expected in {
-            "a/b": [([], []), ([], ["y"]), (["x1", "x2"], [])],
-            "a/c": [([], ["x1", "x2"]), ([], []), (["y"], [])],
-        }.items():
-            found = [rust_tests.select(suite, tests, owner, [whole, part]) for owner in [None, whole, part]]
-            self.assertEqual(found, expected)
-        self.assertRaises(Failure, rust_tests.select, "a/b", ["y"], None, [part])
+    def test_each_claim_has_a_command_or_tests(self):
+        for claim in Claims().written:
+            self.assertTrue(claim.commands or rust_tests.find_suites_of(claim), claim.name)
 
-    def test_module_runs_only_its_tests_and_no_ignored_ones(self):
-        program = ["sh", "-c", "printf '%s: test\\n' b::fast b::slow bb::other c::b::other"]
-        whole = Claim("whole", tests=["a/b"])
-        part = Claim("part", tests=["a/b::slow"])
-        for owner, options in [(whole, ["--exact", "b::fast"]), (part, ["--include-ignored", "--exact", "b::slow"])]:
-            self.assertEqual(rust_tests.plan_calls("a/b", "b::", program, owner, [whole, part]), [program + options])
+    def test_reason_of_an_ignored_test_chooses_its_claim(self):
+        group, other = Claim("tests/a", group=True), Claim("set/b")
+        work = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (work / "main.rs").write_text(f"""
+            mod b {{
+                #[test] fn plain() {{}}
+                #[test] #[ignore = "{group.reason}"] fn slow() {{}}
+                #[test] #[ignore = "{other.reason}"] fn large() {{}}
+                #[test] #[ignore = "needs a tool"] fn lost() {{}}
+            }}
+            mod bb {{ #[test] #[ignore = "{group.reason}"] fn slow() {{}} }}""")
+        subprocess.run(["rustc", "--test", "main.rs"], cwd=work, check=True)
+        program = str(work / "main")
+
+        self.assertEqual(rust_tests.list_ignored(program, "b::", group.reason), ["b::slow"])
+        self.assertEqual(rust_tests.list_ignored(program, "b::", other.reason), ["b::large"])
+        self.assertEqual(rust_tests.list_ignored(program, "", group.reason), ["b::slow", "bb::slow"])
+
+        result = logs.run("example", [program], None, {})
+        self.assertEqual((result.passed, result.failed), (1, 0))
+        rust_tests.refuse_forgotten(result, [group, other])
+        self.assertEqual((result.passed, result.failed), (1, 1))
+        self.assertIn("`b::lost` is ignored", result.output)
 
     def test_test_outside_the_modules_is_refused(self):
         source = Path(self.enterContext(tempfile.TemporaryDirectory()), "main.rs")
@@ -236,10 +316,55 @@ class Tiers(unittest.TestCase):
         source.write_text("mod a;\n#[test]\nfn lost() {}\n")
         self.assertRaises(Failure, rust_tests.read_modules, source)
 
-    def test_ignored_test_without_a_claim_fails(self):
-        output = "test a ... ignored, needs b\ntest result: ok. 2 passed; 0 failed; 1 ignored\n"
-        result = rust_tests.report("example/forgotten", 0, False, output)
-        self.assertEqual((result.passed, result.failed), (2, 1))
+
+class Durations(unittest.TestCase):
+    def durations(self, threads, *pieces):
+        reader = logs.Reader()
+        for now, text in pieces:
+            reader.feed(text, now)
+        logs.assign_durations(reader.tests, threads)
+        return {test.name: test.seconds for test in reader.tests}
+
+    def test_rust_test_begins_when_another_ends(self):
+        pieces = [(2, "test b ... ok\n"), (5, "test c - should panic ... ok\ntest a has been running"),
+                  (6, "\ntest d ... FAILED\n"), (70, "test a ... ok\n")]
+        self.assertEqual(self.durations(2, *pieces), {"a": 70, "b": 2, "c": 3, "d": 1})
+
+    def test_python_test_ends_with_its_outcome(self):
+        pieces = [(0, "test_a (__main__.One.test_a) ... "), (3, "ok\ntest_b (two.Two.test_b)\nA summary. ... "),
+                  (4, "its own output\n"), (10, "FAIL\n"), (11, "FAIL: test_b (two.Two.test_b)\nok\n")]
+        self.assertEqual(self.durations(1, *pieces), {"One.test_a": 3, "Two.test_b": 7})
+
+
+class Apt(unittest.TestCase):
+    """Uses the real apt, with a root directory of its own and no sources."""
+
+    def setUp(self):
+        self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name in ["etc/apt", "var/lib/apt/lists", "var/lib/dpkg", "var/cache/apt/archives", "var/log/apt"]:
+            (self.top / name).mkdir(parents=True)
+        (self.top / "var/lib/dpkg/status").touch()
+        (self.top / "settings").write_text(f'Dir "{self.top}"; Dir::State::status "{self.top}/var/lib/dpkg/status";')
+
+    def start(self, *arguments):
+        env = os.environ | {"APT_CONFIG": str(self.top / "settings"), "LANGUAGE": "de"}
+        return self.enterContext(
+            subprocess.Popen([ROOT / ".ci/apt", "-qq", *arguments], env=env, stderr=subprocess.PIPE, text=True))
+
+    def test_each_held_lock_makes_it_wait(self):
+        for lock, command in [("var/lib/apt/lists/lock", "update"), ("var/lib/dpkg/lock-frontend", "install"),
+                              ("var/cache/apt/archives/lock", "clean")]:
+            with open(self.top / lock, "w") as held:
+                fcntl.lockf(held, fcntl.LOCK_EX)
+                apt = self.start(command)
+                self.assertIn("waiting for another process", apt.stderr.readline(), lock)
+                self.assertIsNone(apt.poll())
+            self.assertEqual(apt.wait(), 0, lock)
+
+    def test_other_failure_ends_it(self):
+        apt = self.start("install", "absent")
+        self.assertIn("Unable to locate package absent", apt.stderr.read())
+        self.assertEqual(apt.wait(), 100)
 
 
 unittest.main(buffer=True)

@@ -138,6 +138,7 @@ fn no_request_comes_before_the_end_of_a_pause() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn go_asks_only_the_proxies_that_its_settings_allow() {
     let company = serve(|_, _, out| write_response(out, "403 Forbidden", "", b"")).url("");
     for (before, private, is_asked) in [

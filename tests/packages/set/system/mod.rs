@@ -3,6 +3,7 @@
 use super::{sandbox, write_c_project};
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn sqlite_and_native_programs_exclude_each_other() {
     let script = r#"
 import os, sqlite3, subprocess, sys
@@ -32,6 +33,7 @@ os.remove('a.db')
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn programs_tell_pipes_apart_and_respect_locks() {
     let program = r#"
         #include <fcntl.h>
@@ -62,6 +64,7 @@ fn programs_tell_pipes_apart_and_respect_locks() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn functions_agree_with_those_of_a_native_program() {
     let sandbox = sandbox();
     write_c_project(&sandbox, "{ probe: program(cc { posix:: true }, 'probe', ['probe.c']) }");
@@ -77,6 +80,7 @@ fn functions_agree_with_those_of_a_native_program() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn requests_change_nothing_that_is_only_readable() {
     let program = r#"
         #include <assert.h>
@@ -103,6 +107,7 @@ fn requests_change_nothing_that_is_only_readable() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn interrupted_programs_leave_nothing_behind() {
     let script = r#"assize install lua xz >&2; mkdir tmp work; export TMPDIR=$PWD/tmp; . helpers.sh; cd work
         truncate -s 64G disk; interrupt disk.xz xz -0 disk; ls; rm disk
@@ -114,6 +119,7 @@ fn interrupted_programs_leave_nothing_behind() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn sqlite_shares_a_write_ahead_log_with_a_native_program() {
     let script = r#"
 import sqlite3, subprocess
@@ -128,6 +134,7 @@ print(app.execute('select (select count(*) from t), * from pragma_integrity_chec
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn module_runs_on_a_plain_engine() {
     let script = "const wasi = new (require('wasi').WASI)({
           version: 'preview1', preopens: { '/': '.' },
@@ -140,6 +147,7 @@ fn module_runs_on_a_plain_engine() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn directory_above_lists_only_declared_settings() {
     let program = r#"
         #include <dirent.h>
@@ -162,6 +170,7 @@ fn directory_above_lists_only_declared_settings() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn refused_variables_and_commands_are_reported() {
     let sandbox = sandbox();
     sandbox.script("assize install lua");
@@ -175,6 +184,7 @@ fn refused_variables_and_commands_are_reported() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/packages`"]
 fn each_start_has_its_own_random_numbers_and_keeps_its_result() {
     let script = r#"assize install lua >&2; export TMPDIR=$PWD
         for _ in 1 2 3 4; do lua -e 'print(math.random(0))'; done | sort -u | wc -l

@@ -65,6 +65,7 @@ fn with_files(rules: &BTreeMap<&str, String>) -> Files {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn npm_packs_the_same_files() {
     let top = tempfile::tempdir().unwrap();
     let mut dice = Dice(blake3::Hasher::new().finalize_xof());
