@@ -185,8 +185,9 @@ fn recursion_cases() -> Vec<Case> {
             "{ a: local f(n) = { b: f(n + 1).b }; f(0).b }",
             exhausted,
         ),
+        // A fast machine fills the stack before the time is up.
         case_without_line("endless tail call", "local f(n) = f(n + 1) tailstrict; f(0)", |fault| {
-            recursion(fault) || endless(fault)
+            recursion(fault) || exhausted(fault)
         }),
         case_without_line(
             "calls inside long sums",

@@ -233,7 +233,8 @@ fn slow_connection_gets_compressed_pieces() {
             zstd.collect()
         };
         let (mut peer, effects) = downloading(1000, &[2]);
-        assert_eq!(zstd(&effects), [false; 2]);
+        // A connection counts as slow until it has been measured.
+        assert_eq!(zstd(&effects), [true; 2]);
         // One of the two pieces arrives after one second.
         let came = Input::PieceFinished {
             task: tasks(&effects)[0],
