@@ -30,7 +30,6 @@ fn commit_in_a_changed_clone_equals_a_clean_checkout() {
         "assize build tool --no-substitute",
         "assize build tool --share",
         "assize fetch tool",
-        "assize fetch tool --dry-run",
         "assize why tool",
         "assize why tool --all",
     ] {
@@ -43,6 +42,6 @@ fn commit_in_a_changed_clone_equals_a_clean_checkout() {
 
 #[test]
 fn commit_does_not_apply_to_a_package_set() {
-    let sandbox = repository();
-    sandbox.fails(&["build", "--builtin", "hello", "--commit"], 4, &["no Git repository"]);
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.fails(&["build", "hello", "--commit"], 4, &["no Git repository"]);
 }

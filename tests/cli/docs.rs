@@ -133,8 +133,11 @@ fn named_files_exist() {
         let first = word.split_once('/').map(|(first, _)| Path::new(first));
         is_plain && (word.ends_with(".rs") || first.is_some_and(|first| files.contains(first)))
     };
+    // The name of a test group looks like a path.
+    let claims = fs::read_to_string(repository().join("tests/proofs.toml")).unwrap();
     let exists = |word: &str| {
         files.contains(Path::new(word))
+            || claims.contains(&format!("[proofs.\"{word}\"]"))
             || word.ends_with(".rs") && files.iter().any(|file| file.ends_with(word))
     };
     let mut missing = Vec::new();
