@@ -50,7 +50,8 @@ def describe(path: str, kind: str, page: str) -> Iterator[str]:
     own = page.partition('id="blanket-implementations"')[0]
     for header in map(plain, re.findall(r'class="code-header">(impl.*?)</h3>', own, re.S)):
         if " for " in header and "!" not in header and not re.search(IGNORED_TRAITS, header):
-            yield f"{path} has {header}"
+            # Without parameters, a bound must hold for the crate to compile, so it restricts nobody.
+            yield f"{path} has {header if header.startswith('impl<') else header.partition(' where ')[0]}"
 
 
 def closed_lists(path: str, kind: str, declaration: str, members: list[tuple[str, str, str]]) -> Iterator[str]:
