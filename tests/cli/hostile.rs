@@ -117,12 +117,12 @@ fn endless_exceptions_end_at_memory_limit() {
     );
 }
 
-/// Uses a 4 KB module that keeps the compiler busy for many seconds.
+/// Uses a small module that keeps the compiler of even a fast machine busy for many seconds.
 #[test]
 fn compiling_counts_toward_time_limit() {
     let values = "v128 ".repeat(1000);
     let calls = "(call $give) ".repeat(40) + &"(call $take) ".repeat(40);
-    let functions = format!("(func {calls})").repeat(12);
+    let functions = format!("(func {calls})").repeat(240);
     let body = format!(
         "(memory (export \"memory\") 1) (func (export \"_start\"))
          (func $give (result {values}) (unreachable)) (func $take (param {values})) {functions}"
