@@ -665,7 +665,7 @@ impl<'a> Compiler<'a> {
 }
 
 fn at_least(need: usize, elements: Vec<Rule>, distinct: &[Attribute], pool: VoterPool) -> Rule {
-    let distinct = distinct.iter().copied().collect();
+    let distinct = inserted(distinct.iter().copied());
     Rule::AtLeast(Box::new(AtLeast { need, elements, distinct, pool, name: None }))
 }
 

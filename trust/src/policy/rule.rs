@@ -141,7 +141,7 @@ impl Rule {
 
     /// Returns all voters that the rule names.
     pub fn voters(&self) -> BTreeSet<&Voter> {
-        self.leaves().collect()
+        inserted(self.leaves())
     }
 
     /// Returns the voters that the rule names. A voter is returned once per occurrence.
