@@ -10,7 +10,7 @@ import time
 import group
 from machine import Place
 
-# A release must write all of these, so that none of its formats is left without a fixture.
+# The recording fails unless the release has written all of these files.
 FILES = """
 gwen/agreed.json gwen/stock/* gwen/ties.json
 ivan/delivered/* ivan/logins.json ivan/pinned.json ivan/profile/approved.json ivan/trails/*
@@ -134,7 +134,8 @@ def use(place: Place) -> None:
         [signer] = json.loads((place.files / "kim/signers.json").read_text())["records"]["keys"]
         for option in ["--new", ""]:
             place.ok("kim", f"push other-job --key-file other-job.key {option}")
-        assert signer in (place.files / "kim/signers.json").read_text()
+        signers = json.loads((place.files / "kim/signers.json").read_text())["records"]["keys"]
+        assert signer in signers and len(signers) == 2, signers
 
 
 def use_installed(place: Place) -> None:

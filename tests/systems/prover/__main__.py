@@ -226,6 +226,22 @@ class Prove(unittest.TestCase):
         self.assertRegex(said, r"the cause\nFAILED g/broken false")
         self.assertRegex(said, r"slowest tests:\n(.*\n)*.* s  g/fixture ")
 
+    def test_both_commands_run_the_same_groups_and_only_prove_records_them(self):
+        self.write({"tests/proofs.toml": CLAIMS + """
+            proofs."g/fixture" = { run = "echo fixture >>../log; bash ../plain", group = true }
+            proofs."g/user" = { run = "echo user >>../log", group = true, needs = ["g/fixture"] }
+        """})
+        for script, code, expected in [("", 0, ["fixture", "user"]), ("false", 1, ["fixture"])]:
+            self.write({"../plain": script, "../log": "", "tests/proved.txt": ""})
+            done = subprocess.run([self.root / ".ci/test", "g/user"], env=self.env, capture_output=True, text=True)
+            self.assertEqual((done.returncode, (self.top / "log").read_text().split()), (code, expected), done)
+            self.assertEqual(self.rows(), {})
+
+            said = self.prove("g/user", code=code)
+            self.assertEqual(self.ran, expected)
+            self.assertEqual(["it needs g/fixture" in text for text in (done.stderr, said)], [bool(code)] * 2)
+            self.assertEqual(self.rows()["g/fixture"]["result"], "failed" if code else "ok")
+
     def test_compiler_is_built_only_if_the_store_lacks_a_locked_file(self):
         def assize(script):
             env = self.env | {"ASSIZE_HOME": str(self.top / "assize-tests/tools"), "XDG_CONFIG_HOME": str(self.top)}
@@ -334,6 +350,42 @@ class Durations(unittest.TestCase):
         pieces = [(0, "test_a (__main__.One.test_a) ... "), (3, "ok\ntest_b (two.Two.test_b)\nA summary. ... "),
                   (4, "its own output\n"), (10, "FAIL\n"), (11, "FAIL: test_b (two.Two.test_b)\nok\n")]
         self.assertEqual(self.durations(1, *pieces), {"One.test_a": 3, "Two.test_b": 7})
+
+
+class Advisories(unittest.TestCase):
+    ADVISORY = """```toml
+[advisory]
+id = "RUSTSEC-2099-0001"
+package = "leaky"
+date = "2099-01-01"
+
+[versions]
+patched = [">= 2.0.0"]
+```
+
+# A leak
+
+The crate leaks.
+"""
+
+    def check(self, directory, version):
+        top = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        shutil.copytree(ROOT / ".ci", top / "root/.ci")
+        lock = f'version = 4\n[[package]]\nname = "leaky"\nversion = "{version}"\n'
+        for name, text in {"db/crates/leaky/RUSTSEC-2099-0001.md": self.ADVISORY,
+                           f"root/{directory}/Cargo.lock": lock}.items():
+            (top / name).parent.mkdir(parents=True)
+            (top / name).write_text(text)
+
+        subprocess.run("git init -q && git add .", shell=True, cwd=top / "root", check=True)
+        done = subprocess.run([top / "root/.ci/check-advisories", top / "db"], capture_output=True, text=True,
+                              env=os.environ | {"CARGO_HOME": str(top / "cargo")})
+        return done.returncode, "RUSTSEC-2099-0001" in done.stdout + done.stderr
+
+    def test_advisory_fails_the_check_but_is_only_listed_for_a_package(self):
+        self.assertEqual(self.check("tests/tool", "2.0.0"), (0, False))
+        self.assertEqual(self.check("tests/tool", "1.0.0"), (1, True))
+        self.assertEqual(self.check("packages/tool", "1.0.0"), (0, True))
 
 
 class Apt(unittest.TestCase):
