@@ -73,6 +73,21 @@ class Unit(Installed):
         self.assertEqual(os.waitstatus_to_exitcode(os.waitpid(first, 0)[1]), -signal.SIGINT)
         self.assertFalse(is_running(child))
 
+    def test_signal_arrives_before_the_end_of_a_child_that_it_has_killed(self):
+        (self.here / "child").write_text("echo $$ >id; exec sleep 1000")
+        (self.here / "Makefile").write_text("all:\n\t@exec sh child\n")
+        for _ in range(20):
+            (self.here / "id").unlink(missing_ok=True)
+            first = subprocess.Popen(["make"], cwd=self.here, env=self.env, stderr=subprocess.DEVNULL, process_group=0)
+            self.addCleanup(first.kill)
+            child = self.sleeper()
+            # make then finds both the signal and the dead child, as it does on a busy machine.
+            first.send_signal(signal.SIGSTOP)
+            os.killpg(first.pid, signal.SIGINT)
+            self.wait_until(lambda child=child: not is_running(child))
+            first.send_signal(signal.SIGCONT)
+            self.assertEqual(first.wait(60), -signal.SIGINT)
+
     def test_number_of_processes_is_limited(self):
         script = "exec 3< <(sleep 1000); for n in $(seq 2000); do (read line <&3) & done"
         settings = self.settings["XDG_CONFIG_HOME"] / "assize/config.jsonnet"

@@ -164,21 +164,28 @@ impl Call<'_> {
         let unit = &self.guest.view.as_ref().ok_or(Errno::CHILD)?.unit;
         let (own, signals) = (&mut self.guest.family.children, &self.guest.signals);
         let wanted = *id as i32;
+        let includes_stopped = *options & STOPPED != 0;
         loop {
-            // A handler that waits for all children would miss one that this call has taken.
-            signals.heed_stop();
-            if signals.is_asked_to_end() {
-                return Err(Errno::INTR);
-            }
             let candidates = Vec::from_iter(own.iter().copied().filter(|child| match wanted {
                 -1 => true,
                 ..=0 => unit.is_in_group(*child, wanted.wrapping_neg()),
                 _ => *child == wanted,
             }));
+            let ready = first_to_reap(&candidates, includes_stopped)?;
+            if ready.is_some() {
+                signals.catch_up();
+            }
+
+            // A handler that waits for all children would miss one that this call has taken.
+            signals.heed_stop();
+            if signals.is_asked_to_end() {
+                return Err(Errno::INTR);
+            }
             if candidates.is_empty() {
                 return Err(Errno::CHILD);
             }
-            let Some((child, status)) = reap_any(&candidates, *options & STOPPED != 0)? else {
+
+            let Some(ready) = ready else {
                 if *options & NO_HANG != 0 {
                     *id = 0;
                     return Ok(());
@@ -186,6 +193,9 @@ impl Call<'_> {
                 signals.wait_for_any()?;
                 continue;
             };
+
+            // A stopped child may have continued meanwhile.
+            let Some((child, status)) = children::reap(ready, includes_stopped)? else { continue };
             if status & STOPPED_STATUS != STOPPED_STATUS {
                 own.remove(&child);
                 unit.forget(child);
@@ -224,7 +234,11 @@ impl Call<'_> {
 
 /// Returns one of some children that has ended or, if wanted, stopped. Assize's optimizer is a child
 /// too, and must stay out of this.
-fn reap_any(candidates: &[i32], includes_stopped: bool) -> Result<Option<(i32, i32)>> {
-    let mut results = candidates.iter().map(|child| children::reap(*child, includes_stopped));
-    results.find_map(Result::transpose).transpose()
+fn first_to_reap(candidates: &[i32], includes_stopped: bool) -> Result<Option<i32>> {
+    for child in candidates {
+        if children::can_reap(*child, includes_stopped)? {
+            return Ok(Some(*child));
+        }
+    }
+    Ok(None)
 }

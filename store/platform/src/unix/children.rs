@@ -19,6 +19,7 @@ use rustix::{
     fs::{OFlags, fcntl_setfl},
     io::{Errno, Result},
     mm::{MapFlags, ProtFlags, mmap_anonymous},
+    process::{self, WaitId, WaitIdOptions},
     stdio,
 };
 
@@ -53,6 +54,14 @@ pub fn fork(prepare: impl FnOnce()) -> Result<i32> {
 pub fn exit(code: u8) -> ! {
     // SAFETY: The call has no preconditions.
     unsafe { libc::_exit(code.into()) }
+}
+
+/// Returns `true` if [`reap`] would return this child.
+pub fn can_reap(child: i32, includes_stopped: bool) -> Result<bool> {
+    let child = process::Pid::from_raw(child).ok_or(Errno::CHILD)?;
+    let mut options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    options.set(WaitIdOptions::STOPPED, includes_stopped);
+    Ok(process::waitid(WaitId::Pid(child), options)?.is_some())
 }
 
 /// Returns a child that has ended or, if wanted, stopped, with its status. Does not wait.

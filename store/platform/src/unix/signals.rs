@@ -16,7 +16,7 @@ use std::{
 
 use nix::{
     errno::Errno,
-    sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, raise, sigaction},
+    sys::signal::{SaFlags, SigAction, SigHandler, SigSet, SigmaskHow, Signal, raise, sigaction},
     unistd::alarm,
 };
 use rustix::{
@@ -44,6 +44,8 @@ type Listener = Box<dyn Fn(i32) + Send + Sync>;
 static LISTENERS: RwLock<Vec<Listener>> = RwLock::new(Vec::new());
 /// One bit for each signal of the host that the thread has not passed on.
 static PENDING: AtomicU32 = AtomicU32::new(0);
+/// `true` while the thread passes on the signals that it has taken from [`PENDING`].
+static IS_DELIVERING: AtomicBool = AtomicBool::new(false);
 /// The descriptor that wakes the thread.
 static RINGER: AtomicI32 = AtomicI32::new(-1);
 static HAS_STARTED: AtomicBool = AtomicBool::new(false);
@@ -79,8 +81,9 @@ extern "C" fn handle(signal: i32) {
 }
 
 fn set_handler(signal: Signal, handler: SigHandler) -> nix::Result<SigAction> {
+    // Without the mask, the handler of a later signal would run first.
     // SAFETY: `handle` only uses atomics and `write`.
-    unsafe { sigaction(signal, &SigAction::new(handler, SaFlags::SA_RESTART, SigSet::empty())) }
+    unsafe { sigaction(signal, &SigAction::new(handler, SaFlags::SA_RESTART, SigSet::all())) }
 }
 
 /// Takes over signals for good. `arrived` runs on another thread.
@@ -115,6 +118,7 @@ pub(super) fn start_thread() -> io::Result<()> {
         drop(unsafe { OwnedFd::from_raw_fd(inherited) });
     }
     PENDING.store(0, SeqCst);
+    IS_DELIVERING.store(false, SeqCst);
     HAS_STARTED.store(false, SeqCst);
     let lifeline = LIFELINE.get();
     let deliver = move || {
@@ -126,14 +130,24 @@ pub(super) fn start_thread() -> io::Result<()> {
             if bell.read_exact(&mut [0]).is_err() {
                 return;
             }
+            IS_DELIVERING.store(true, SeqCst);
             let pending = PENDING.swap(0, SeqCst);
             for signal in (1..32).filter(|signal| pending >> signal & 1 != 0) {
                 let listeners = LISTENERS.read().unwrap_or_else(PoisonError::into_inner);
                 listeners.iter().for_each(|arrived| arrived(in_program(signal)));
             }
+            IS_DELIVERING.store(false, SeqCst);
         }
     };
     thread::Builder::new().name("signals".into()).spawn(deliver).map(drop)
+}
+
+/// Returns `true` if a signal was sent to this process, and the listeners have not finished with it.
+#[doc(hidden)]
+pub fn is_underway() -> bool {
+    // A thread that unblocks signals receives those for which no other thread has woken up yet.
+    let _ = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK).map(|old| old.thread_set_mask());
+    PENDING.load(SeqCst) != 0 || IS_DELIVERING.load(SeqCst)
 }
 
 pub(super) fn create_lifeline() -> io::Result<()> {

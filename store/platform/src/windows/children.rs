@@ -10,6 +10,10 @@ pub fn exit(code: u8) -> ! {
     std::process::exit(code.into())
 }
 
+pub fn can_reap(_: i32, _: bool) -> Result<bool> {
+    Err(Errno::CHILD)
+}
+
 pub fn reap(_: i32, _: bool) -> Result<Option<(i32, i32)>> {
     Err(Errno::CHILD)
 }

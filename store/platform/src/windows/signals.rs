@@ -42,6 +42,11 @@ pub fn watch_too(_: i32) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
+#[doc(hidden)]
+pub fn is_underway() -> bool {
+    false
+}
+
 pub fn die_of(signal: i32) {
     super::system::terminate(if signal == SIGINT { STATUS_CONTROL_C_EXIT } else { 128 + signal })
 }
