@@ -33,7 +33,6 @@ pub mod set_updates;
 pub mod sets;
 mod setup;
 pub mod substitute;
-pub mod supplier;
 pub mod template;
 #[doc(hidden)]
 pub mod tools;
@@ -54,6 +53,7 @@ pub use {
     platform::{confine, shell},
     run,
     run::{profile, program},
+    sync::supplier,
 };
 #[doc(hidden)]
 pub use {

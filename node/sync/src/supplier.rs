@@ -22,7 +22,8 @@ use replication::DownloadError;
 use store::{IngestError, Store};
 
 /// Maximum number of concurrent downloads.
-pub(crate) const DOWNLOADS_MAX: usize = 8;
+#[doc(hidden)]
+pub const DOWNLOADS_MAX: usize = 8;
 
 /// Maximum time to wait for statements from peers.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
@@ -75,9 +76,10 @@ impl Supplier for NodeClient {
 }
 
 /// The peers of a node, which also says why a download has failed.
-pub(crate) struct Explained {
-    pub(crate) node: NodeClient,
-    pub(crate) handle: Handle,
+#[doc(hidden)]
+pub struct Explained {
+    pub node: NodeClient,
+    pub handle: Handle,
 }
 
 impl Supplier for Explained {
@@ -101,17 +103,18 @@ impl Supplier for Explained {
 }
 
 /// Mirrors, and the feeds that they are asked for.
+#[doc(hidden)]
 #[derive(Clone)]
-pub(crate) struct Mirrored {
-    pub(crate) mirrors: Arc<Mirrors>,
-    pub(crate) store: Arc<Store>,
-    pub(crate) cache: Cache,
-    pub(crate) wanted: Wanted,
+pub struct Mirrored {
+    pub mirrors: Arc<Mirrors>,
+    pub store: Arc<Store>,
+    pub cache: Cache,
+    pub wanted: Wanted,
 }
 
 impl Mirrored {
     /// Adds new statements to the store. With `is_brief`, skips long feeds, and returns their ends.
-    pub(crate) async fn update(&self, is_brief: bool) -> Result<Vec<Tail>, UpdateError> {
+    pub async fn update(&self, is_brief: bool) -> Result<Vec<Tail>, UpdateError> {
         let Self { mirrors, store, cache, wanted } = self.clone();
         Ok(on_thread(move || mirrors.update_or_skip(&store, &cache, wanted, is_brief)).await?)
     }
@@ -129,10 +132,11 @@ impl Supplier for Mirrored {
 }
 
 /// Mirrors that are asked for no feeds.
+#[doc(hidden)]
 #[derive(Clone)]
-pub(crate) struct MirrorArchives {
-    pub(crate) mirrors: Arc<Mirrors>,
-    pub(crate) store: Arc<Store>,
+pub struct MirrorArchives {
+    pub mirrors: Arc<Mirrors>,
+    pub store: Arc<Store>,
 }
 
 impl Supplier for MirrorArchives {
@@ -160,7 +164,8 @@ impl Supplier for MirrorArchives {
     }
 }
 
-pub(crate) async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+#[doc(hidden)]
+pub async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let ended = tokio::task::spawn_blocking(work).await;
     ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))
 }

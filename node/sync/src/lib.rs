@@ -1,0 +1,4 @@
+//! The client of a group.
+#![forbid(unsafe_code)]
+
+pub mod supplier;
