@@ -215,10 +215,6 @@ impl Cli {
                 context.with_call(call).with_hints(hints.clone(), KeptOptions::new(matches));
             check_layout(&self.command, &context)?;
             let _node = keeps_node(&self.command).then(|| context.machine.keep_node());
-
-            if matches!(self.command, Command::Audit(_)) && context.machine.group()?.is_some() {
-                context.call().require_whole_feeds(&context.machine.store()?)?;
-            }
             dispatch(self.command, &context)
         });
         match result {

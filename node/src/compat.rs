@@ -3,6 +3,7 @@
 pub(crate) mod call_request;
 mod migration;
 pub(crate) mod notices;
+mod refreshing;
 mod wrappers;
 
 use serde_json::Value;

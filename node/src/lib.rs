@@ -60,6 +60,7 @@ pub use {
     bom,
     exec::probe,
     local::{records, staging},
+    sync,
 };
 
 /// Executes actions. The rest of `exec` exposes wasmtime, and is meant only for `run`.

@@ -41,7 +41,6 @@ mod frontend;
 pub mod notice;
 #[doc(hidden)]
 pub mod package_name;
-mod peers;
 #[doc(hidden)]
 pub mod prebuilt;
 #[doc(hidden)]
@@ -73,10 +72,9 @@ pub use self::{
         Error, InstallError, MemberError, PackageError, ProjectError, PublishError, ReleaseError,
         Result, SetError,
     },
-    frontend::{Cost, Event, Frontend, Standing, Unattended},
+    frontend::{Cost, Event, Frontend, Unattended},
     group::{
         drafting::{Changes, Member},
-        joining::JoinPlan,
         member_builds::GroupBuild,
         pushing::{Archives, Pushed},
     },
@@ -89,7 +87,6 @@ pub use self::{
         programs::{Compiled, Package},
     },
     package_name::{AuthorLink, is_release_file},
-    peers::{COMMAND_CAPACITY, LocalNode, Reach},
     project::{
         evaluation::{label, single_root},
         locating::Project,
@@ -109,6 +106,8 @@ pub use self::{
 use self::{notice::Notice, request::Request};
 pub use crate::compat::call_request::CallRequest;
 pub use local::ignored::Gap;
+#[doc(inline)]
+pub use sync::{COMMAND_CAPACITY, JoinPlan, LocalNode, Reach, Standing};
 
 /// The files that a [`Machine`] uses. All paths are absolute.
 #[derive(Debug, Clone)]
@@ -168,10 +167,7 @@ pub struct Machine {
     frontend: Arc<dyn Frontend>,
     config_file: PathBuf,
     cache: Arc<OnceLock<Cache>>,
-    /// The temporary node. All clones share it, because a second node would have the same peer id.
-    local_node: Arc<Mutex<Option<peers::LocalAccess>>>,
-    /// The temporary nodes that a [`peers::NodeKeeper`] keeps running.
-    kept_nodes: Arc<Mutex<Option<Vec<LocalNode>>>>,
+    peers: sync::Peers,
     /// The sets of the group whose files in the cache were checked recently, with that time.
     checked_sets: Arc<Mutex<BTreeMap<NarHash, Instant>>>,
 }
@@ -198,13 +194,12 @@ impl Machine {
             policy,
             defaults: Request::default(),
             workers: paths.executable.clone(),
+            peers: sync::Peers::new(&paths.home),
             paths,
             builtin,
             frontend,
             config_file,
             cache: Arc::default(),
-            local_node: Arc::default(),
-            kept_nodes: Arc::default(),
             checked_sets: Arc::default(),
         }
     }
@@ -248,13 +243,10 @@ impl Call {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let result = runtime.block_on(async {
-            let time_up =
-                tokio::time::sleep_until(self.request.deadline.unwrap_or_else(Instant::now));
             tokio::select! {
                 result = work => Ok(result),
                 () = self.machine.frontend.interruption() => Err(Error::Interrupted),
-                () = time_up, if self.request.deadline.is_some() => Err(Error::TimeUp),
-                () = self.request.withdrawal() => Err(Error::TimeUp),
+                () = self.request.limit.reached() => Err(Error::TimeUp),
             }
         });
         runtime.block_on(cleanup);

@@ -38,9 +38,10 @@ use protocol::{
     trace::Trace,
 };
 use store::{LookupError, Realisation, Store};
+use sync::CurrentMirrors;
 use trust::{audit::ActionResult, limits::PROVENANCE_TIME_MAX};
 
-use self::mirrored::{CurrentMirrors, Disclosure};
+use self::mirrored::Disclosure;
 use crate::{
     provenance::ProvenanceError,
     realise::{self, Executed, RealiseError},

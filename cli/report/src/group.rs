@@ -4,8 +4,9 @@ use std::{collections::BTreeSet, fmt};
 
 use node::{
     attest::news::Obstacle,
-    machine::{Standing, group::agreement::OpenChange},
+    machine::Standing,
     mirror::{Fault, invitation::Invitation},
+    sync::OpenChange,
 };
 use protocol::{key::AttesterKey, name::Name, plain::escape_line, secret::Secret};
 use semver::Version;

@@ -191,6 +191,12 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
              `--attribute` can leave out another output that needs it",
         ),
         Notice::WaitingForMirror(mirror) => note(format!("waiting for the mirror {mirror}")),
+        Notice::OldKnowledge { answered_at } => {
+            let age = answered_at.map_or("an unknown time".into(), crate::packages::ago);
+            warning(format!(
+                "the group has not answered within a second, so this is its state as of {age}"
+            ))
+        }
         Notice::NoNodeAnswers => {
             warning("no node of the group answers; if that lasts, join again with its current link")
         }

@@ -14,6 +14,7 @@ use std::process::ExitCode;
 use crate::context::Context;
 
 use ::report::{compat, exit::CliError};
+use node::sync::Depth;
 
 /// Find out who disagrees about a build, where the outputs differ, and who is right
 #[derive(clap::Subcommand, Debug)]
@@ -31,7 +32,11 @@ pub(crate) enum AuditCommand {
 impl AuditCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = context.call();
-        call.latest_group()?;
+        if context.machine.group()?.is_some() {
+            call.refresh(Depth::WholeFeeds)?;
+            call.require_whole_feeds(&context.machine.store()?)?;
+        }
+
         let done = |()| ExitCode::SUCCESS;
         let code = match self {
             Self::List(command) => command.run(context).map(done),

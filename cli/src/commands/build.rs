@@ -14,6 +14,7 @@ use node::{
     },
     realise::Realised,
     shell::quote,
+    sync::Depth,
 };
 use report::{
     exit::{CliError, Code, execution_error},
@@ -87,6 +88,8 @@ impl Build {
         let everything = [String::new()];
         let attributes =
             if self.attributes.is_empty() { &everything[..] } else { &self.attributes };
+        context.call().refresh_for(&self.project.get(), Depth::Votes)?;
+
         if let Some(moment) = &self.shell {
             return self.open_shell(context, attributes, moment);
         }

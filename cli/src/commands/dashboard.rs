@@ -9,6 +9,7 @@ use std::{
 };
 
 use node::control::NodeClient;
+use node::sync::Depth;
 use platform::{locks, process};
 use report::{
     exit::{CliError, Code},
@@ -114,7 +115,7 @@ fn address_of_node(context: &Context, node: NodeClient) -> Result<String, CliErr
 /// Gets the group's latest votes, and returns the address of a process that serves them.
 fn start(context: &Context, files: &Files) -> Result<String, CliError> {
     context.machine.create_home()?;
-    context.call().for_results().latest_group()?;
+    context.call().refresh(Depth::Reports)?;
     if let Some(url) = files.address().filter(|_| files.is_running()) {
         return Ok(url);
     }

@@ -9,6 +9,7 @@ use node::{
     attest::{AttestError, Attester},
     key::{Doubt, KeyFile},
     machine::{Call, Error, Reach, votes::programs},
+    sync::Depth,
     trails::FaultKind,
 };
 use platform::files::free_space;
@@ -73,7 +74,7 @@ impl Doctor {
         checks.extend(files::checks(context));
         let call = context.call();
         // The checks above have reported any broken file.
-        checks.extend(network(&call.for_results()).unwrap_or_default());
+        checks.extend(network(&call).unwrap_or_default());
         add_conditions(&mut checks, &call);
         checks.extend(group::authority(&call).unwrap_or_default());
         let faulty = Vec::from_iter(faulty_programs(&call));
@@ -153,9 +154,14 @@ fn faulty_programs(call: &Call) -> impl Iterator<Item = Check> {
 /// Returns a warning for each mirror with a fault, and one for the peers that do not answer.
 fn network(call: &Call) -> Result<Vec<Check>, Error> {
     let store = call.machine.store()?;
-    let (node, _local) = call.node(&store, Reach::Peers)?;
-    let absent =
-        node.map(|client| call.absent(&client)).transpose()?.filter(|peers| !peers.is_empty());
+    call.refresh(Depth::Reports)?;
+    let connection = call.client()?.connect_for_downloads(&store)?;
+    let absent = connection
+        .node
+        .as_ref()
+        .map(|node| call.absent(node))
+        .transpose()?
+        .filter(|peers| !peers.is_empty());
     let faults = call.standing(&store)?.and_then(|standing| standing.faults).unwrap_or_default();
     let mut found = Vec::from_iter(faults.iter().map(|fault| report::group::fault(fault)));
     found.extend(absent.map(|peers| report::network::unreachable(&peers)));

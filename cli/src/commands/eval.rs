@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use node::eval::Mode;
+use node::sync::Depth;
 use report::{exit::CliError, output};
 
 use crate::{args::ProjectArgs, context::Context};
@@ -28,6 +29,8 @@ pub(crate) struct Eval {
 
 impl Eval {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        context.call().refresh_for(&self.project.get(), Depth::Reports)?;
+
         let mode = if self.list { Mode::List } else { Mode::Json };
         let (_, evaluation) =
             context.call().evaluate(&self.project.get(), self.attribute.as_deref(), mode)?;

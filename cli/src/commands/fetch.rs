@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, process::ExitCode, time::Duration};
 use node::{
     machine::{FetchPlan, FetchRequest, votes::judging::needs_own_vote},
     substitute,
+    sync::Depth,
 };
 use report::{
     exit::{CliError, Code},
@@ -76,6 +77,8 @@ impl Fetch {
 
         let store = context.machine.store()?;
         let call = context.call().with_binding_policy(self.policy.is_some());
+        call.refresh_for(&self.project.get(), Depth::Votes)?;
+
         let actions = actions
             .iter()
             .map(|text| call.find_action(&store, &self.project.get(), text))

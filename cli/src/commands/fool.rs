@@ -11,6 +11,7 @@ use node::{
     eval::Mode,
     judgement::{TrustState, package_name},
     machine::prebuilt::{self, Prebuilt},
+    sync::Depth,
 };
 use protocol::{id::ActionId, name::Name};
 use report::{
@@ -57,10 +58,10 @@ impl WhoCanFoolMe {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
         let call = context.call();
-        let admins = call.latest_group()?.as_ref().map(Admins::new);
+        call.refresh(Depth::Votes)?;
+        let admins = context.machine.group()?.as_ref().map(Admins::new);
         let judgement = call.judgement(&store, None)?;
         if let Some(attester) = &self.attester {
-            call.ask_mirrors(&store)?;
             call.require_whole_feeds(&store)?;
             return print_impact(context, &store, &judgement, attester);
         }

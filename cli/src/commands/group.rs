@@ -15,10 +15,11 @@ use std::{
 use node::{
     machine::{
         MemberError,
-        group::{pushing, rival_versions, updates},
+        group::{pushing, updates},
         prebuilt,
     },
     shell::quote,
+    sync::Depth,
 };
 use platform::paths::Real as _;
 use report::{
@@ -75,8 +76,8 @@ impl GroupCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         match self {
             Self::Show { link: true, .. } if !context.json => {
-                let group =
-                    context.call().for_results().latest_group()?.ok_or(MemberError::NoGroup)?;
+                context.call().refresh(Depth::Reports)?;
+                let group = context.machine.group()?.ok_or(MemberError::NoGroup)?;
                 output::say(&join::link(context, &group)?.to_string())?;
             }
             Self::Show { .. } => show(context)?,
@@ -111,12 +112,15 @@ fn warn_of_exposed_admin(
 
 fn show(context: &Context) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    let call = context.call();
-    if let Err(error) = call.ask_mirrors(&store) {
-        return Err(split_details(context)?.into_iter().fold(error.into(), CliError::detail));
-    }
+    let call = match context.call().refresh_for_listing() {
+        Ok(call) => call,
+        Err(error) => {
+            return Err(split_details(context)?.into_iter().fold(error.into(), CliError::detail));
+        }
+    };
 
-    let mut standing = call.standing(&store)?.ok_or(MemberError::NoGroup)?;
+    // Unlike an offline call, the command's own knows the faults of the mirrors.
+    let mut standing = context.call().standing(&store)?.ok_or(MemberError::NoGroup)?;
     let waiting = updates::waiting(&call, &standing.document)?;
     let prebuilt = prebuilt::in_set(&call, standing.document.packages(node::attest::now()))?;
 
@@ -139,7 +143,7 @@ fn show(context: &Context) -> Result<(), CliError> {
 
 /// Lists the differences between the rival versions of a group that has split.
 fn split_details(context: &Context) -> Result<Vec<String>, CliError> {
-    let Some([one, other]) = rival_versions::find(&context.machine)? else { return Ok(Vec::new()) };
+    let Some([one, other]) = context.machine.group_files().split()? else { return Ok(Vec::new()) };
 
     let mut lines =
         vec![format!("- document  {}", one.id()), format!("+ document  {}", other.id())];
@@ -173,7 +177,7 @@ fn review_draft(
     }
     lines.extend(previous.iter().flat_map(|old| side_effects(old, document)));
 
-    if rival_versions::has_signed_rival(&context.machine, document)? {
+    if context.machine.group_files().has_signed_rival(document)? {
         // A split affects every user of the group, so even `--quiet` does not hide this warning.
         output::tell(
             false,

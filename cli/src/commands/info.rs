@@ -45,7 +45,10 @@ impl Info {
         let Self { attribute, project, .. } = self;
         let machine = &context.machine;
         let project = project.get();
-        let call = context.call();
+        let call = match project.file {
+            Some(_) => context.call(),
+            None => context.call().refresh_for_listing()?,
+        };
         let describe = || -> Result<_, Error> {
             let project = match PackageName::parse(attribute, project.file.as_deref())? {
                 PackageName::Link(_) => project.clone(),

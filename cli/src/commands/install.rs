@@ -6,8 +6,9 @@ use std::{
 };
 
 use node::{
-    machine::{InstallRequest, install::setbacks::Setbacks},
+    machine::{Error, InstallRequest, install::setbacks::Setbacks, is_release_file},
     shell::find_command,
+    sync::Depth,
 };
 use platform::paths::Real as _;
 use protocol::name::Name;
@@ -60,6 +61,10 @@ impl Install {
         let Self { attributes, file, root, name, program, installing } = self;
         let explain = if file.is_none() { super::info::search_hint } else { CliError::from };
         let call = installing.building.for_programs(&context.call());
+        if file.is_none() && !attributes.iter().all(|name| is_release_file(name)) {
+            call.refresh(Depth::Reports)?;
+        }
+
         let plan = call
             .plan_install(&InstallRequest { attributes, file, root, name, program })
             .map_err(explain)?;
@@ -126,6 +131,11 @@ pub(crate) struct Upgrade {
 impl Upgrade {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = self.installing.building.for_programs(&context.call());
+        // After a failure, each program of the group reports it. The others are still upgraded.
+        if let Err(Error::Interrupted) = call.refresh(Depth::Reports) {
+            return Err(Error::Interrupted.into());
+        }
+
         let mut setbacks = Setbacks::Collected([].into());
         let plan = call.plan_partial_upgrade(&self.names, &mut setbacks)?;
 

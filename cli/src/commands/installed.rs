@@ -119,7 +119,13 @@ fn warn(context: &Context, failure: &str, error: impl Display) {
 /// Returns the faults of the programs. A failure is only a warning, because the list must also work
 /// with a damaged store or group.
 fn faults(context: &Context) -> Vec<Fault> {
-    programs::all_faults(&context.call()).unwrap_or_else(|error| {
+    let look = |mut call: node::machine::Call| {
+        if programs::depend_on_votes(&call)? {
+            call = call.refresh_quietly_for_listing()?;
+        }
+        programs::all_faults(&call)
+    };
+    look(context.call()).unwrap_or_else(|error| {
         warn(context, "cannot look for dissent", error);
         Vec::new()
     })

@@ -4,8 +4,10 @@ use std::{path::Path, process::ExitCode};
 
 use node::{
     control::NodeClient,
-    machine::{Error, JoinPlan, MemberError, group::agreement::OpenChange},
+    machine::{Error, JoinPlan, MemberError},
     mirror::{Address, invitation::Invitation},
+    sync::Depth,
+    sync::OpenChange,
 };
 use report::{
     exit::{CliError, Code},
@@ -60,7 +62,7 @@ fn join(context: &Context, text: &str, yes: bool) -> Result<Document, CliError> 
     let plan = plan_argument(context, text)?;
 
     // Typing a link is consent, but a person should see it if the link changes who decides.
-    if let Some(change) = context.machine.change_to(plan.chosen())?
+    if let Some(change) = context.machine.group_files().change_to(plan.chosen())?
         && can_ask(context.json)
     {
         review_change(context, &change, yes)?;
@@ -115,17 +117,18 @@ fn is_no_file(path: &Path) -> bool {
 /// Agrees to the latest version of the store's group, and returns it.
 fn agree(context: &Context, yes: bool) -> Result<Document, CliError> {
     // The call is unattended, because its warnings would tell the user to run `assize join`.
-    let Some(latest) = context.call().unattended().for_results().latest_group()? else {
+    context.call().unattended().refresh(Depth::Reports)?;
+    let Some(latest) = context.machine.group()? else {
         return Err(CliError::new(Code::Usage, "this store has joined no group")
             .hint("ask a member for the link, and run `assize join LINK`"));
     };
-    let Some(change) = context.machine.open_change()? else {
+    let Some(change) = context.machine.group_files().open_change()? else {
         context.tell("the members and the policy are those that you have agreed to");
         return Ok(latest);
     };
 
     review_change(context, &change, yes)?;
-    context.machine.agree(&change.current)?;
+    context.machine.group_files().agree(&change.current)?;
     if change.needs_own_approval {
         tell_how_to_publish(context, &change.current);
     }

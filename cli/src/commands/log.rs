@@ -12,6 +12,7 @@ use std::{
 use node::{
     machine::{Reach, inspect::failed_inputs},
     running::{self, Activity, Running},
+    sync::Depth,
 };
 use protocol::id::ActionId;
 use report::{
@@ -53,6 +54,10 @@ pub(crate) struct Log {
 impl Log {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
+        if !self.target.starts_with("act:") {
+            context.call().refresh_for(&self.project.get(), Depth::Votes)?;
+        }
+
         let target = context.call().find_target(&store, &self.project.get(), &self.target)?;
         let action = match target.require_action() {
             Ok(action) => action,

@@ -43,10 +43,9 @@ struct Row {
 
 impl Outdated {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let call = context.call();
         // If the group cannot be updated, each check that depends on it reports the error below.
         // Programs from other projects can still be checked.
-        let _ = call.for_results().latest_group();
+        let call = context.call().refresh_for_listing().unwrap_or_else(|_| context.call());
 
         let installed = context.machine.profile()?.programs()?;
         let pinned = self.selected_tools();

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use node::machine::{generate_config, is_generated_config};
+use node::sync::Depth;
 use report::{
     exit::{CliError, Code},
     file,
@@ -143,7 +144,7 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
 fn diff(context: &Context, policy: &Value) -> Result<(), CliError> {
     let store = context.machine.store()?;
     let call = context.call();
-    call.ask_mirrors(&store)?;
+    call.refresh(Depth::WholeFeeds)?;
     call.require_whole_feeds(&store)?;
     let now = call.judgement(&store, None)?;
     let then = call.judgement(&store, Some(policy.clone()))?;

@@ -40,7 +40,7 @@ pub(crate) struct Search {
 
 impl Search {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let call = context.call();
+        let call = context.call().refresh_for_listing()?;
         let mut found = call.search(&self.words)?;
         let set = context
             .machine

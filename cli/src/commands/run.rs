@@ -155,6 +155,7 @@ impl Run {
                 main: Some(pinned.path),
             }
         } else {
+            call.refresh_for_program(&self.project.get())?;
             let project = call.project_for_program(&self.project.get(), &self.attribute)?;
             let options = self.building.options();
             if let Some(downloaded) =

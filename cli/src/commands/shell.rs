@@ -94,7 +94,8 @@ impl Shell {
         });
         let call = context.call();
         let has_shell = || {
-            let nearest = call.project_for_program(&project, "shell");
+            let refreshed = call.refresh_for_program(&project);
+            let nearest = refreshed.and_then(|()| call.project_for_program(&project, "shell"));
             if nearest.as_ref().is_ok_and(|project| call.lacks_offer(project, "shell")) {
                 return false;
             }
@@ -122,6 +123,8 @@ impl Shell {
     fn prepare(&self, context: &Context, typed: &[String]) -> Result<(PathBuf, File), CliError> {
         let mut plan = InstallPlan::default();
         let call = self.installing.building.for_programs(&context.call());
+        call.refresh_for_program(&self.project.get())?;
+
         for attribute in &self.attributes {
             let planned = call.plan_lending(&mut plan, &self.project.get(), attribute);
             planned.map_err(CliError::from).map_err(|error| match error.code {

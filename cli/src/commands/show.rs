@@ -5,6 +5,7 @@ use std::{process::ExitCode, sync::Arc};
 use node::{
     eval::About,
     machine::{Target, build::shell, inspect::failed_inputs, ran_without_outputs},
+    sync::Depth,
 };
 use protocol::{action::Action, id::ActionId};
 use report::{
@@ -109,6 +110,10 @@ impl Show {
     /// Returns the target, or the failed input that keeps it from being built.
     fn find(&self, context: &Context, store: &Arc<Store>) -> Result<Target, CliError> {
         let (call, project) = (context.call(), self.project.get());
+        if !self.target.starts_with("act:") {
+            call.refresh_for(&project, Depth::Votes)?;
+        }
+
         let target = call.find_target(store, &project, &self.target)?;
         if target.action.is_none()
             && let Some((name, action)) =

@@ -12,6 +12,7 @@ use std::{
 use node::{
     attest,
     eval::{Evaluation, Mode},
+    sync::Depth,
 };
 use protocol::{
     action::Action,
@@ -123,6 +124,8 @@ impl Site {
         let attributes =
             if self.attributes.is_empty() { &everything[..] } else { &self.attributes };
         let call = context.call();
+        call.refresh_for(&self.project.get(), Depth::Votes)?;
+
         let (root, evaluation) = call.evaluate_all(&self.project.get(), attributes, Mode::Build)?;
         if evaluation.roots.is_empty() {
             return Err(CliError::new(Code::NotFound, "found nothing to show")

@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, sync::Arc, ti
 use node::{
     eval::Mode,
     machine::{BuildOptions, Project, requested_outputs},
+    sync::Depth,
 };
 use protocol::id::{ActionId, NarHash};
 use report::{
@@ -374,6 +375,10 @@ fn resolve_targets(
     let mut nars = BTreeSet::new();
     let mut actions = BTreeSet::new();
     let call = context.call();
+    if targets.iter().any(|target| !target.starts_with("nar:") && !target.starts_with("act:")) {
+        call.refresh_for(project, Depth::Votes)?;
+    }
+
     for target in targets {
         if target.starts_with("nar:") {
             nars.insert(target.parse().map_err(|error: protocol::id::IdError| {

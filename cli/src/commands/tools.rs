@@ -80,9 +80,6 @@ impl Use {
             .hint("name the tools to pin, as in `assize use jq`"));
         }
 
-        // The group's latest votes may dispute a tool. Tools that are already accepted must keep
-        // working without the group, so a failed update does not stop the command.
-        let _ = context.call().for_results().latest_group();
         let (applied, bin) = get(context, old, &changes, &self.installing)?;
         let Applied { tools, moved, .. } = &applied;
         tell_changes(context, Some(tools), &changes);
@@ -144,6 +141,10 @@ pub(super) fn get(
     changes: &Changes,
     installing: &InstallArgs,
 ) -> Result<(Applied, PathBuf), CliError> {
+    // The group's latest votes may dispute a tool. Tools that are already accepted must keep
+    // working without the group, so a failed refresh does not stop the command.
+    let _ = context.call().refresh_once();
+
     let machine = &context.machine;
     let inactive = old.as_ref().filter(|old| pinning::active(machine, &old.tools).is_none());
     if let Some(link) = inactive.and_then(Stored::link)

@@ -77,7 +77,7 @@ impl Subject {
         }
 
         let store = &context.machine.store()?;
-        let call = &context.call().with_policy(policy);
+        let call = &context.call().with_policy(policy).refresh_for_listing()?;
         let subject = subjects::find(call, store, &self.project.get(), &self.target)?;
         programs::warn_of_commands(call, Some(&self.target));
 

@@ -413,7 +413,7 @@ async fn show_package(State(state): SharedState, query: QueryResult<packages::Ch
         let Some(group) = call.machine.group()?.filter(|group| group.has_results()) else {
             return Ok(());
         };
-        call.ask_mirrors(&call.machine.store()?)?;
+        call.load_votes(&call.machine.store()?)?;
         group.terms().packages.iter().try_for_each(|set| call.download_set_of_group(set))
     };
     // The page itself says what is missing.

@@ -77,6 +77,21 @@ impl GroupFile {
         Self { path: home.join("group.json") }
     }
 
+    /// Returns the user's roster with the members of this file's `chain`.
+    #[doc(hidden)]
+    pub fn extend(
+        &self,
+        chain: &Chain,
+        user: &Roster,
+        keys: &Keys,
+    ) -> Result<Roster, TrustStateError> {
+        let own = keys.attesters().map_err(|error| self.failed("use", io::Error::other(error)))?;
+        chain
+            .current()
+            .extend(user, &own)
+            .map_err(|error| self.failed("use", io::Error::other(error)))
+    }
+
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -156,7 +171,5 @@ pub fn roster(home: &Path) -> Result<Roster, TrustStateError> {
     let user = RosterFile::new(home).read()?;
     let file = GroupFile::new(home);
     let Some(Membership { chain, .. }) = file.read()? else { return Ok(user) };
-    let own =
-        Keys::new(home).attesters().map_err(|error| file.failed("use", io::Error::other(error)))?;
-    chain.current().extend(&user, &own).map_err(|error| file.failed("use", io::Error::other(error)))
+    file.extend(&chain, &user, &Keys::new(home))
 }

@@ -181,9 +181,21 @@ impl Mirrors {
         listed: &[String],
         report: Arc<dyn Fn(Fault) + Send + Sync>,
     ) -> Self {
+        Self::within(TIMEOUT, config, typed, listed, report)
+    }
+
+    /// Like [`Mirrors::new`], with the time after which a silent mirror is given up.
+    #[doc(hidden)]
+    pub fn within(
+        timeout: Duration,
+        config: &fetch::Config,
+        typed: Option<Address>,
+        listed: &[String],
+        report: Arc<dyn Fn(Fault) + Send + Sync>,
+    ) -> Self {
         let brisk = fetch::Config {
-            connect_timeout: config.connect_timeout.min(TIMEOUT),
-            stall_timeout: config.stall_timeout.min(TIMEOUT),
+            connect_timeout: config.connect_timeout.min(timeout),
+            stall_timeout: config.stall_timeout.min(timeout),
             retries: 0,
             ..config.clone()
         };

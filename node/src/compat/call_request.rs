@@ -50,7 +50,7 @@ impl Machine {
         };
         Call {
             machine: self.clone(),
-            request: Request { purpose, policy, offline, reading, ..rest },
+            request: Request { purpose, policy, offline, reading, refreshes_itself: true, ..rest },
         }
     }
 

@@ -11,7 +11,10 @@ use protocol::{
 use store::StoreEvent;
 use trust::{group::Document, verdict::Verdict};
 
-use super::notice::{BuildReason, Notice, Recipe};
+use super::{
+    Standing,
+    notice::{BuildReason, Notice, Recipe},
+};
 use crate::{
     compat::{self, MigrationError},
     lag::Lag,
@@ -198,15 +201,6 @@ pub enum Event<'e> {
         action: &'e ActionId,
         verdict: &'e Verdict,
     },
-}
-
-/// The state of the group.
-pub struct Standing {
-    pub document: Document,
-    /// The members under the group's policy, whatever policy the user has.
-    pub trust: attest::judgement::TrustState,
-    /// The first fault of each mirror in the last round, or `None` if they were not asked.
-    pub faults: Option<Vec<Arc<mirror::Fault>>>,
 }
 
 /// The measured cost of building a package and its dependencies in an empty store.

@@ -150,6 +150,11 @@ pub enum Notice<'n> {
     // Groups.
     WaitingForMirror(&'n mirror::Address),
     NoNodeAnswers,
+    /// A listing uses what the store knows, because no source has answered in time.
+    OldKnowledge {
+        /// The last time at which one has, if that is known.
+        answered_at: Option<u64>,
+    },
     FalseIndex {
         key: &'n AttesterKey,
         name: Option<&'n Name>,

@@ -44,12 +44,3 @@ impl Authorship {
         }
     }
 }
-
-/// The parts of long feeds that a call downloads.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Feeds {
-    /// Only the parts that its verdicts need.
-    #[default]
-    Excerpts,
-    Whole,
-}

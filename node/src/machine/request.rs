@@ -8,12 +8,12 @@ use std::{
 };
 
 use serde_json::Value;
+use sync::{Depth, SyncState};
 use tokio::time::Instant;
 
 use super::{
     AuthorLink, BuildOptions, Call, Frontend, Machine,
-    group::contact::Contact,
-    purpose::{Authorship, Feeds, Purpose},
+    purpose::{Authorship, Purpose},
 };
 
 /// The terms of one call: its purpose, its voters, and the sources that it may ask.
@@ -34,26 +34,39 @@ pub(crate) struct Request {
     pub(crate) commit: Option<String>,
     /// `true` if nothing may be requested from servers or peers.
     pub(crate) offline: bool,
-    pub(crate) feeds: Feeds,
-    /// `true` if the call needs no old votes, provided that the members sign their results.
-    pub(crate) is_for_results: bool,
+    /// The part of the feeds that the call loads when it needs old votes.
+    pub(crate) depth: Depth,
     /// The options for the outputs that evaluations read.
     pub(crate) reading: BuildOptions,
     /// The absolute path of a directory that serves as a further mirror.
     pub(crate) mirror_copy: Option<PathBuf>,
-    /// The time at which operations fail with [`super::Error::TimeUp`].
-    pub(crate) deadline: Option<Instant>,
-    /// Returns `true` once nobody wants the result any more, which acts like the deadline.
-    pub(crate) is_withdrawn: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
+    pub(crate) limit: Limit,
     /// The project that was chosen for each of the group's packages, if an earlier set may stand in.
     pub(crate) chosen_sets: Option<Arc<Mutex<BTreeMap<String, PathBuf>>>>,
-    /// The last answers of the mirrors and nodes. Requests that ask for the same feeds share them.
-    pub(crate) contact: Arc<Mutex<Option<Contact>>>,
+    /// The last refresh, which all calls of a command share.
+    pub(crate) sync_state: SyncState,
+    /// `true` in the calls of released programs: see `compat/refreshing.rs`.
+    pub(crate) refreshes_itself: bool,
 }
 
-impl Request {
-    /// Completes when [`Request::is_withdrawn`] says so.
-    pub(super) async fn withdrawal(&self) {
+/// The conditions on which operations fail with [`super::Error::TimeUp`].
+#[derive(Clone, Default)]
+pub(crate) struct Limit {
+    pub(crate) deadline: Option<Instant>,
+    /// Returns `true` once nobody wants the result any more.
+    pub(crate) is_withdrawn: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
+}
+
+impl Limit {
+    pub(crate) async fn reached(&self) {
+        let time_up = tokio::time::sleep_until(self.deadline.unwrap_or_else(Instant::now));
+        tokio::select! {
+            () = time_up, if self.deadline.is_some() => {}
+            () = self.withdrawal() => {}
+        }
+    }
+
+    async fn withdrawal(&self) {
         let Some(is_withdrawn) = &self.is_withdrawn else { return std::future::pending().await };
         while !is_withdrawn() {
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -144,7 +157,7 @@ impl Call {
     pub fn within_store(&self) -> Self {
         self.without_builds().with(|request| {
             request.offline = true;
-            request.contact = Arc::default();
+            request.sync_state = SyncState::default();
         })
     }
 

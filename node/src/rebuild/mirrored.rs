@@ -4,7 +4,7 @@
 //! private inputs, because their results could reveal those inputs. Whatever follows from the files
 //! on a mirror is no secret, however, so this module shares it first.
 
-use std::{collections::BTreeSet, io, sync::Arc};
+use std::collections::BTreeSet;
 
 use attest::sharing;
 use mirror::Mirrors;
@@ -18,9 +18,6 @@ use store::{LookupError, Store};
 
 /// Maximum length of a chain of private builds that is compared with the mirrors.
 const DEPTH_MAX: usize = 256;
-
-/// Returns the current mirrors of the store's group. They change while a rebuilder runs.
-pub(crate) type CurrentMirrors = Arc<dyn Fn() -> io::Result<Option<Arc<Mirrors>>> + Send + Sync>;
 
 /// A search for private archives that any reader of the mirrors can download or build.
 pub(super) struct Disclosure<'d> {

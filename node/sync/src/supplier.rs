@@ -76,10 +76,9 @@ impl Supplier for NodeClient {
 }
 
 /// The peers of a node, which also says why a download has failed.
-#[doc(hidden)]
-pub struct Explained {
-    pub node: NodeClient,
-    pub handle: Handle,
+pub(crate) struct Explained {
+    pub(crate) node: NodeClient,
+    pub(crate) handle: Handle,
 }
 
 impl Supplier for Explained {
@@ -103,18 +102,17 @@ impl Supplier for Explained {
 }
 
 /// Mirrors, and the feeds that they are asked for.
-#[doc(hidden)]
 #[derive(Clone)]
-pub struct Mirrored {
-    pub mirrors: Arc<Mirrors>,
-    pub store: Arc<Store>,
-    pub cache: Cache,
-    pub wanted: Wanted,
+pub(crate) struct Mirrored {
+    pub(crate) mirrors: Arc<Mirrors>,
+    pub(crate) store: Arc<Store>,
+    pub(crate) cache: Cache,
+    pub(crate) wanted: Wanted,
 }
 
 impl Mirrored {
     /// Adds new statements to the store. With `is_brief`, skips long feeds, and returns their ends.
-    pub async fn update(&self, is_brief: bool) -> Result<Vec<Tail>, UpdateError> {
+    pub(crate) async fn update(&self, is_brief: bool) -> Result<Vec<Tail>, UpdateError> {
         let Self { mirrors, store, cache, wanted } = self.clone();
         Ok(on_thread(move || mirrors.update_or_skip(&store, &cache, wanted, is_brief)).await?)
     }

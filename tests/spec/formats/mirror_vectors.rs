@@ -12,8 +12,8 @@ use node::{
     cache::Cache,
     fetch::{Config, logins::Logins},
     judgement::TrustState,
-    lag::is_hurried,
     mirror::{Destination, Fault, Mirrors, Wanted, diskless, excerpt::is_valid_index},
+    sync::is_hurried,
 };
 use protocol::{
     evidence,

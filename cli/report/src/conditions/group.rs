@@ -6,7 +6,7 @@ use node::{
     attest::{self, news::Obstacle},
     control::NodeClient,
     judgement::TrustStateError,
-    machine::{Call, Standing, group::rival_versions},
+    machine::{Call, Standing},
     net::tickets,
 };
 use store::Store;
@@ -25,7 +25,7 @@ pub(super) fn check(call: &Call, store: &Arc<Store>) -> Result<Vec<Condition>, C
     let document = &standing.document;
     let mut found = Vec::from_iter(address(call, document)?);
 
-    if rival_versions::find(&call.machine)?.is_some() {
+    if call.machine.group_files().split()?.is_some() {
         let fact =
             "the group has split, because its admins have signed two successors of one version";
         found.push(Condition::new(Kind::Split, fact, agreement::END_SPLIT));

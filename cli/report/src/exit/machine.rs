@@ -90,6 +90,13 @@ impl From<Error> for CliError {
     }
 }
 
+#[doc(hidden)]
+impl From<node::sync::Error> for CliError {
+    fn from(error: node::sync::Error) -> Self {
+        Error::from(error).into()
+    }
+}
+
 impl From<ProjectError> for CliError {
     fn from(error: ProjectError) -> Self {
         let with = described(&error);

@@ -72,7 +72,7 @@ fn roster(call: &Call) -> Result<Option<String>, CliError> {
 fn group(call: &Call) -> Result<Option<String>, CliError> {
     let Some(group) = call.machine.group()? else { return Ok(None) };
     group.check_expiry(node::attest::now()).map_err(Error::from)?;
-    call.machine.open_change()?;
+    call.machine.group_files().open_change()?;
     Ok(Some(group.terms().name.to_string()))
 }
 

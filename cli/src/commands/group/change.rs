@@ -2,10 +2,7 @@
 
 use std::path::PathBuf;
 
-use node::machine::{
-    Changes, MemberError,
-    group::{pushing, rival_versions},
-};
+use node::machine::{Changes, MemberError, group::pushing};
 use report::exit::{CliError, Code};
 
 use super::{draft::Draft, join::tell_how_to_publish, review_draft, warn_of_exposed_admin};
@@ -52,9 +49,9 @@ impl Change {
 
         // The admin has reviewed only this change. An earlier change that they have not agreed to
         // may have been signed with a stolen key, so joining must not agree to it as a side effect.
-        let split = rival_versions::find(machine)?;
+        let split = machine.group_files().split()?;
         let plan = call.plan_join(document.clone(), None)?;
-        let is_agreed_so_far = machine.open_change()?.is_none();
+        let is_agreed_so_far = machine.group_files().open_change()?.is_none();
         call.join(if is_agreed_so_far { plan } else { plan.without_agreeing() })?;
 
         // Machines leave the other branch of a split only for a version with a greater number.

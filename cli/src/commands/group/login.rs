@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 
 use node::{
     fetch::logins::{SECRET_BYTES_MAX, VARIABLE},
-    machine::{Error, group::logins},
+    machine::Error,
     mirror::Address,
 };
 use report::{
@@ -38,7 +38,7 @@ impl Login {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let (address, _) = Address::with_fragment(&self.address).map_err(Error::Link)?;
         if self.remove {
-            let verb = if logins::set(&context.machine, &address, None)? {
+            let verb = if context.machine.group_files().set_login(&address, None)? {
                 "removed the"
             } else {
                 "there is no"
@@ -56,7 +56,7 @@ impl Login {
         let secret = protocol::text::decode(&secret)
             .map_err(|_| CliError::new(Code::Usage, "the secret is not UTF-8"))?;
 
-        logins::set(&context.machine, &address, Some(secret.trim()))?;
+        context.machine.group_files().set_login(&address, Some(secret.trim()))?;
         context.tell(&format!("stored the login for {address}"));
         warn_of_variable(context, &address);
         if address.to_string().starts_with("http:") {
@@ -67,7 +67,7 @@ impl Login {
 }
 
 fn warn_of_variable(context: &Context, address: &Address) {
-    if logins::is_in_variable(&context.machine, address) {
+    if context.machine.group_files().is_login_in_variable(address) {
         context.tell(&format!("warning: while it is set, the login in {VARIABLE} is sent instead"));
     }
 }

@@ -1,7 +1,7 @@
 //! `assize group workflow`: prints a CI job that builds for a group.
 
 use clap::ValueEnum as _;
-use node::{machine::MemberError, shell::quote};
+use node::{machine::MemberError, shell::quote, sync::Depth};
 use protocol::name::Name;
 use report::{
     exit::{CliError, Code},
@@ -116,7 +116,8 @@ struct JobIdentity {
 impl JobIdentity {
     fn for_member(context: &Context, name: &Name) -> Result<Self, CliError> {
         let call = context.call();
-        let group = call.latest_group()?.ok_or(MemberError::NoGroup)?;
+        call.refresh(Depth::Reports)?;
+        let group = context.machine.group()?.ok_or(MemberError::NoGroup)?;
         if group.members().get(name).is_none() {
             return Err(MemberError::Unknown { kind: "member", name: name.to_string() }.into());
         }

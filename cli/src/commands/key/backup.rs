@@ -9,7 +9,7 @@ use node::{
     attest::{agreement::Agreement, audience, ties::Ties},
     document,
     key::Doubt,
-    machine::{group::rival_versions, is_generated_config},
+    machine::is_generated_config,
     net::peers::PeersFile,
 };
 use report::{
@@ -121,8 +121,8 @@ fn settings(context: &Context) -> [(&'static str, PathBuf); 11] {
         // The mark of a private group must arrive before the group.
         (TIES_FILE, Ties::path(home)),
         ("logins.json", audience::logins(home).0),
-        ("splits.json", rival_versions::proofs(&context.machine).0),
-        ("signed.json", rival_versions::signed(&context.machine).0),
+        ("splits.json", context.machine.group_files().splits_file().0),
+        ("signed.json", context.machine.group_files().signed_file().0),
         // Without this file, a restored store would adopt a rule that its user has not approved.
         ("agreed.json", Agreement::path(home)),
         ("group.json", context.machine.group_file().path().into()),

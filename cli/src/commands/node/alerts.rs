@@ -70,7 +70,9 @@ fn texts(
     };
 
     let mut found = BTreeMap::new();
-    if let Some(change) = call.machine.open_change()?.filter(|change| change.needs_own_approval) {
+    if let Some(change) =
+        call.machine.group_files().open_change()?.filter(|change| change.needs_own_approval)
+    {
         // The key stays while only the package sets change, so the alert is delivered once.
         let rule = sha256(report::group::rule_changes(&change).concat().as_bytes());
         found.insert(

@@ -255,7 +255,7 @@ impl Shared {
         {
             // A mirror may know entries of this key that the store has lost. Another chore reports
             // the failure to ask.
-            let _ = call.ask_mirrors(store);
+            let _ = call.refresh_unless_recent(store, node::sync::Depth::WholeFeeds);
             let attester = call.attester(machine.unlock_silently(machine.key()?)?, Reach::Peers);
             for body in machine.owed_statements(store)? {
                 attester.append(store, body)?;
@@ -266,7 +266,7 @@ impl Shared {
     }
 
     fn follow(&self, follower: &mut Follower) -> Step {
-        follower.step(&self.context.call(), &self.store)?;
+        follower.step(&self.context.call())?;
         Ok(Pace::Idle)
     }
 

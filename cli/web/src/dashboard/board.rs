@@ -129,7 +129,7 @@ impl Catalogue {
             return Ok(Self { steps: Some(BTreeSet::new()), ..Self::default() });
         };
         // The overview shows the faults of mirrors, and the store's votes still count.
-        let _ = call.for_results().ask_mirrors(store);
+        let _ = call.refresh_unless_recent(store, node::sync::Depth::Reports);
         let begun = attest::now();
         let (set, next) = (group.packages(begun), group.packages(u64::MAX));
         // On a busy node, the first verdicts are outdated before the last ones are reached.

@@ -108,7 +108,7 @@ impl Call {
         if share {
             self.machine.check_sources(options.allowed, store, evaluation)?;
             // A mirror may know entries of this key that the store has lost.
-            self.ask_mirrors(store)?;
+            self.load_votes(store)?;
         }
         let realising =
             self.realise_options(&BuildOptions { share, ..options.clone() }, substituter)?;

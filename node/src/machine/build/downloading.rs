@@ -178,7 +178,6 @@ impl Call {
         let mut requester = RebuildRequester::new(node.as_ref());
         let mut judge = ProvenanceJudge::new(store.clone(), node.clone());
         loop {
-            self.ask_mirrors(store)?;
             if !actions.is_empty() {
                 self.require_whole_feeds(store)?;
             }
@@ -195,7 +194,7 @@ impl Call {
 
             if self.request.purpose != Purpose::Describe
                 && plan.outputs.is_none()
-                && self.insist(store)?
+                && self.insist(store, self.request.depth)?
             {
                 continue;
             }
@@ -221,6 +220,7 @@ impl Call {
             requester.request(self, plan.pending)?;
             let pause = CHECK_INTERVAL_MIN.max(4 * checked_at.elapsed());
             self.block_on(async { tokio::time::sleep(pause).await })?;
+            self.refresh_unless_recent(store, self.request.depth)?;
         }
     }
 

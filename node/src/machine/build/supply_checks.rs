@@ -5,6 +5,7 @@ use std::{path::Path, sync::Arc};
 use eval::Evaluation;
 use protocol::id::DerivationId;
 use store::Store;
+use sync::Unreached;
 use trust::resolve::NodeState;
 
 use super::supply::{self, Availability, Backing, Decision, Intent, Refusal, Silence, Situation};
@@ -106,7 +107,7 @@ impl Call {
         // Even a short build is worth another attempt, so the cost is still left out.
         let mut situation = observe()?;
         if supply::decide(&situation) == Decision::Refuse(Refusal::VotesUnreached) {
-            self.insist(store)?;
+            self.insist(store, self.request.depth)?;
             situation = observe()?;
             situation.cost = self.cost(root, evaluation)?.map(|cost| cost.cpu_seconds);
         }
@@ -117,8 +118,8 @@ impl Call {
         match supply::decide(&situation) {
             Decision::Refuse(Refusal::Lapsed) => quorum,
             Decision::Refuse(_) => {
-                let unreached = self.last_contact().and_then(|contact| contact.unreached());
-                Err(unreached.unwrap_or(ExtraError::NodesUnreached).into())
+                let unreached = self.request.sync_state.last().and_then(|last| last.unreached());
+                Err(unreached.unwrap_or(Unreached::Nodes).into())
             }
             Decision::Download | Decision::Build | Decision::Ask => Ok(()),
         }
@@ -191,10 +192,10 @@ impl Call {
 
     /// Returns a function that tells the current silence. A mirror can also fail during a download.
     fn watch_silence(&self) -> impl Fn() -> Silence + use<> {
-        let contact = self.last_contact();
-        move || match &contact {
-            Some(contact) if contact.is_cut_off() => Silence::Total,
-            Some(contact) if contact.unreached().is_some() => Silence::Partial,
+        let last = self.request.sync_state.last();
+        move || match &last {
+            Some(last) if last.is_cut_off() => Silence::Total,
+            Some(last) if last.unreached().is_some() => Silence::Partial,
             _ => Silence::None,
         }
     }

@@ -8,9 +8,9 @@ use attest::{
     key::{Doubt, KeyFile},
 };
 use protocol::key::AttesterKey;
+use sync::LastRefresh;
 use trust::group::{Document, GroupError};
 
-use super::contact::Contact;
 use crate::machine::{Call, Error, Machine, Reach, Result, passphrase_line};
 
 #[doc(hidden)]
@@ -53,7 +53,8 @@ impl Machine {
     /// machine serves the group. `has_mirror` is `true` if it writes a mirror.
     pub fn exposed_admin(&self, group: &Document, has_mirror: bool) -> Result<Option<AttesterKey>> {
         // One person who tries a group on their own machine has no server.
-        let is_server = self.is_listed_in(group)? || has_mirror && group.members().len() > 1;
+        let is_server =
+            self.group_files().is_listed_in(group)? || has_mirror && group.members().len() > 1;
         if !is_server {
             return Ok(None);
         }
@@ -92,8 +93,8 @@ impl Call {
         }
 
         // Without nodes, every version is on a mirror.
-        if !self.machine.group_has_nodes()?
-            && self.last_contact().is_some_and(|contact| has_heard_enough(&contact, doubt))
+        if !self.machine.group_files().has_nodes()?
+            && self.request.sync_state.last().is_some_and(|last| has_heard_enough(&last, doubt))
         {
             return Ok(());
         }
@@ -118,7 +119,7 @@ impl Call {
 
 /// Returns `true` if enough mirrors have answered to rule out a later version. After a restore, all
 /// must answer, because one of them may come from the same backup.
-fn has_heard_enough(contact: &Contact, doubt: Doubt) -> bool {
-    let are_all_heard = contact.faults().is_some_and(|faults| faults.is_empty());
-    contact.has_working_mirror() && (doubt == Doubt::Rebooted || are_all_heard)
+fn has_heard_enough(last: &LastRefresh, doubt: Doubt) -> bool {
+    let are_all_heard = last.faults().is_some_and(|faults| faults.is_empty());
+    last.has_working_mirror() && (doubt == Doubt::Rebooted || are_all_heard)
 }

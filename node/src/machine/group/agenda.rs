@@ -158,7 +158,7 @@ impl Agenda {
         });
         let (unsigned, signed) = finished.partition(|job| evaluated.contains(&job.key()));
 
-        for set in call.known_sets()? {
+        for set in call.offline_client().known_sets()? {
             if let Some(attributes) = plan.build.get(&set.nar)
                 && survey::live_sets(&self.group).all(|live| live.nar != set.nar)
             {
@@ -297,7 +297,7 @@ impl Job {
                 false
             }
         });
-        call.with(|request| request.is_withdrawn = Some(is_withdrawn))
+        call.with(|request| request.limit.is_withdrawn = Some(is_withdrawn))
     }
 
     /// Returns `true` if the store's current version of the group asks `member` for this job.
@@ -334,7 +334,7 @@ impl Call {
         self.unattended().without_builds().with(|request| {
             request.policy = Some(group.terms().policy.clone());
             request.is_for_others = true;
-            request.deadline = None;
+            request.limit.deadline = None;
         })
     }
 }

@@ -20,11 +20,8 @@ use self::{
     policy::MemberChange,
 };
 use crate::machine::{
-    Allowed, Call, Error, Machine, MemberError, Project, Result,
-    error::extra::ExtraError,
-    group::{logins, rival_versions},
+    Allowed, Call, Error, Machine, MemberError, Project, Result, error::extra::ExtraError,
     notice::Notice,
-    results::shelf::Shelf,
 };
 
 /// Time after which a new version expires.
@@ -95,7 +92,10 @@ impl Machine {
         let store = self.store()?;
         let mut pages = Vec::new();
         if let Some(catalogue) = draft.packages(u64::MAX).catalogue() {
-            pages = Shelf::new(&Call::new(self.clone()).offline(), &store)
+            pages = Call::new(self.clone())
+                .offline()
+                .client()?
+                .pages(&store)
                 .catalogue(catalogue.page())?
                 .pages;
         }
@@ -168,13 +168,32 @@ impl Call {
         Ok(document)
     }
 
+    /// Refreshes the group, and returns its version. A split is no error, because an admin's next
+    /// version can end it.
+    fn group_to_change(&self) -> Result<Option<Document>> {
+        let fork = match self.refresh_once() {
+            Err(fork @ Error::Group(GroupError::Fork(_))) => fork,
+            refreshed => return refreshed.and_then(|()| self.machine.group()),
+        };
+
+        let tips = self.machine.group_files().split()?;
+        if let Some(own) = self.machine.group()?
+            && tips.iter().flatten().any(|tip| tip.id() == own.id())
+        {
+            return Ok(Some(own));
+        }
+
+        // A store that has adopted neither branch would only begin a third one.
+        Err(fork)
+    }
+
     /// Returns the version that a draft would replace, if the store has it. Fails unless this
     /// machine is an admin of either one, or if another draft has already replaced that version.
     pub fn predecessor(&self, draft: &Document) -> Result<Option<Document>> {
         let own = self.group_to_change()?;
 
         // The admins of both branches sign the version that ends a split.
-        let mut tips = rival_versions::find(&self.machine)?.into_iter().flatten();
+        let mut tips = self.machine.group_files().split()?.into_iter().flatten();
         let current = tips
             .find(|tip| draft.follows(tip))
             .or(own)
@@ -218,7 +237,7 @@ impl Call {
         let keys = self.machine.keys_among_admins(&versions)?.into_iter();
         let keys = keys.map(|key| self.machine.unlock_admin(key)).collect::<Result<Vec<_>>>()?;
 
-        rival_versions::remember_signature(&self.machine, draft)?;
+        self.machine.group_files().remember_signature(draft)?;
         for key in keys {
             draft.add_signature(key.attester(), key.sign_message(&draft.message())?)?;
         }
@@ -269,7 +288,7 @@ impl Machine {
             for mirror in &terms.mirrors {
                 let facts = MirrorFacts {
                     group_has_secret: secret.is_some(),
-                    has_login: logins::covers(self, mirror)?,
+                    has_login: self.group_files().has_login(mirror)?,
                     is_node: additions.served.iter().any(|served| served.to_string() == *mirror),
                     was_entrusted: current.is_some_and(|current| {
                         current.secret().is_some() && current.terms().mirrors.contains(mirror)

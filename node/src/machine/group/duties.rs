@@ -14,13 +14,13 @@ mod working;
 
 use std::{
     path::PathBuf,
-    sync::Arc,
     time::{Duration, Instant},
 };
 
 use net::driver::Reachable;
 use protocol::name::Name;
 use store::Store;
+use sync::Depth;
 use tracing::debug;
 use trust::group::Document;
 
@@ -32,7 +32,7 @@ pub use self::{
 };
 use crate::machine::{
     Call, Result,
-    group::{contact::Timeouts, pushing, survey},
+    group::{pushing, survey},
 };
 
 /// Interval at which the mirrors are asked. Nodes announce their new versions.
@@ -76,14 +76,14 @@ impl Duties {
         let Some(group) = machine.group()? else { return Ok(None) };
         let whole = machine.whole_config()?;
         let config = whole.config();
-        let member = machine.member_name()?;
+        let member = machine.group_files().member_name()?;
         let stated = whole.node().seed_bytes;
 
         Ok(Some(Self {
             builds: member.is_some() && config.attests() && config.watch.seconds_per_day != Some(0),
             seeds: match stated {
                 Some(bytes) => bytes > 0,
-                None => machine.is_listed()? || is_reachable(call),
+                None => machine.group_files().is_listed()? || is_reachable(call),
             },
             seed_bytes: stated.unwrap_or(SEED_BYTES_DEFAULT),
             is_size_stated: stated.is_some(),
@@ -96,7 +96,7 @@ impl Duties {
 
 /// Returns `true` if the store's node is running, and knows that others can connect to it.
 fn is_reachable(call: &Call) -> bool {
-    let Some(node) = call.machine.client() else { return false };
+    let Some(node) = call.machine.peers.client() else { return false };
 
     match call.block_on(node.status()).and_then(|status| Ok(status?)) {
         Ok(status) => matches!(status.reachable, Reachable::Yes { .. }),
@@ -120,9 +120,9 @@ pub struct Follower {
 }
 
 impl Follower {
-    pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<()> {
+    pub fn step(&mut self, call: &Call) -> Result<()> {
         let Some(before) = call.machine.group()? else { return Ok(()) };
-        let announcements = call.block_on(call.machine.handle().company())?.announcements;
+        let announcements = call.block_on(call.machine.peers.handle().company())?.announcements;
         let is_announced = announcements != self.announcements;
         let pause = if !is_announced {
             MIRROR_INTERVAL
@@ -140,7 +140,7 @@ impl Follower {
         self.was_false_alarm = is_announced;
 
         debug!(is_announced, "asking for a new version of the group");
-        if let Err(error) = call.contact_sources(store, Timeouts::Short) {
+        if let Err(error) = call.refresh(Depth::WholeFeeds) {
             // The caller pauses after an error. If the next step then skipped its round, its
             // success would look like a recovery.
             self.asked_at = None;
@@ -148,7 +148,7 @@ impl Follower {
         }
         self.was_false_alarm &= call.machine.group()? == Some(before);
 
-        if self.history.is_none_or(|retry| retry.is_due()) && !call.complete_history()? {
+        if self.history.is_none_or(|retry| retry.is_due()) && !call.client()?.complete_history()? {
             self.history = Some(Retry::after(self.history));
         }
         Ok(())

@@ -21,7 +21,7 @@ use trust::{
 
 use crate::machine::{
     Call, Error, Result,
-    results::{catalogues::is_within, reports::Reports},
+    results::catalogues::is_within,
     votes::{lineage::Lineage, listings},
 };
 
@@ -98,14 +98,15 @@ impl EnvelopePush<'_> {
 
     /// Returns the names of the member's entries that contain one of `votes`.
     fn names_of(&self, votes: &BTreeMap<ActionId, Signed>) -> Result<Vec<String>> {
-        let reports = Reports::new(&self.call.within_store().onlooker(self.group), self.store)?;
+        let reports =
+            self.call.within_store().onlooker(self.group).client()?.reports(self.store)?;
         let wanted = Vec::from_iter(votes.values().map(|vote| json!(Encoded::from(vote))));
 
         let mut names = Vec::new();
         for set in &self.group.terms().packages {
             for own in reports.tables(&set.nar).filter(|table| table.key == self.key.attester()) {
                 let entries =
-                    table::read(&|pages| reports.shelf.load(pages), own.first).entries.into_iter();
+                    table::read(&|pages| reports.pages.load(pages), own.first).entries.into_iter();
                 names.extend(
                     entries
                         .filter(|(_, entry)| wanted.contains(&entry["vote"]))

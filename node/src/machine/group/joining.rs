@@ -1,240 +1,38 @@
-//! Joins a group in two steps. Between them, the user reviews who could deceive them.
+//! Joins and leaves a group. The client verifies and stores it.
 
-use attest::{
-    agreement::Agreement,
-    audience::{AdmissionFile, Audience},
-    group::Membership,
-    judgement::TrustStateError,
-    ties::Ties,
-};
 use mirror::{Address, Link, invitation::Invitation};
-use net::control::NodeClient;
-use protocol::id::GroupId;
-use store::{LookupError, stock::Stock};
-use tracing::warn;
-use trust::{
-    group::{Chain, Document},
-    policy::Policy,
-};
+use sync::{Depth, GroupClient};
+use trust::group::Document;
 
-use crate::machine::{
-    Call, Error, MemberError, Result,
-    error::extra::ExtraError,
-    group::{
-        contact::advance,
-        membership::{link_address, parse_mirror},
-        rival_versions,
-    },
-};
-
-/// The verified outcome of joining, which the user reviews before [`Call::join`] stores it.
-pub struct JoinPlan {
-    before: Option<Membership>,
-    after: Membership,
-    /// `true` if the user chooses one branch of a split group.
-    ends_split: bool,
-    /// The version to whose rule the user agrees by joining.
-    chosen: Option<Document>,
-    /// The tickets in the link.
-    nodes: Vec<String>,
-    /// The policy that will apply.
-    pub policy: Policy,
-    /// `true` if the user's settings replace the group's policy.
-    pub has_own_policy: bool,
-}
-
-impl JoinPlan {
-    pub fn document(&self) -> &Document {
-        self.after.chain.current()
-    }
-
-    /// Returns `false` if the user has already agreed to this group, and to its branch after a
-    /// split.
-    pub fn is_new(&self) -> bool {
-        self.before.is_none() || self.ends_split
-    }
-}
-
-#[doc(hidden)]
-impl JoinPlan {
-    /// Returns the version of the link or the file, which may be earlier than
-    /// [`JoinPlan::document`].
-    pub fn chosen(&self) -> &Document {
-        self.chosen.as_ref().unwrap_or(self.document())
-    }
-
-    /// Makes a store that has already joined adopt the versions, and keep its agreed rule.
-    #[must_use]
-    pub fn without_agreeing(self) -> Self {
-        Self { chosen: None, ..self }
-    }
-}
+use crate::machine::{Call, JoinPlan, Result};
 
 impl Call {
     /// Downloads the version that a link names by its hash.
     pub fn open_link(&self, link: Link) -> Result<Document> {
-        let mirrors =
-            self.mirrors_of(Some(link.address.clone()), None)?.ok_or(MemberError::Offline)?;
-        Ok(self.block_on_thread(move || mirrors.pinned(&link))??)
+        Ok(self.client()?.open_link(link)?)
     }
 
     /// Finds the latest version that follows from `chosen`. `address` is that of the link.
     pub fn plan_join(&self, chosen: Document, address: Option<Address>) -> Result<JoinPlan> {
-        self.plan_join_by(chosen, address, None)
+        Ok(self.joining_client()?.plan_join(chosen, address)?)
     }
 
-    /// Like [`Call::plan_join`], and also asks the nodes of a link, which must be connected.
-    pub(super) fn plan_join_by(
-        &self,
-        chosen: Document,
-        address: Option<Address>,
-        link: Option<&Invitation>,
-    ) -> Result<JoinPlan> {
-        let now = attest::now();
-        let before = self.machine.group_file().read()?;
-        let split = rival_versions::find(&self.machine)?;
-
-        // A document from a file comes without an address. It stands for the link that `push` would
-        // print, which names the first mirror.
-        let implied = match &before {
-            Some(membership) => link_address(membership),
-            None => chosen.terms().mirrors.first().and_then(|text| parse_mirror(text)),
-        };
-        // Until the user has agreed, a file must not direct requests into a private network.
-        let address = if before.is_some() { address.or(implied.clone()) } else { address };
-
-        let mut chain = match &before {
-            Some(membership) => membership.chain.clone(),
-            None => Chain::new(chosen.clone(), now)?,
-        };
-        if let Some(tips) = &split {
-            chain = self
-                .despite_split(address.clone(), &chain)?
-                .chosen_branch(&chain, &chosen, tips)?;
-        }
-
-        let known = chain.current().terms().number;
-        self.advance_by_mirrors(&mut chain, address.as_ref(), before.is_some())?;
-        if let Some(link) = link {
-            self.advance_by_nodes(&mut chain, known, link.secret)?;
-        }
-        if chosen.follows(chain.current()) {
-            chain.adopt(chosen.clone(), now)?;
-        }
-
-        let current = chain.current();
-        let terms = current.terms();
-        if chosen.first() != current.first() || chain.lacks(&chosen.acknowledgement()) {
-            return Err(other_group(current));
-        }
-        current.check_expiry(now)?;
-
-        let roster =
-            current.extend(&self.machine.roster().read()?, &self.machine.keys().attesters()?)?;
-        let own = self.machine.config()?.policy;
-        let policy = Policy::compile(own.as_ref().unwrap_or(&terms.policy), &roster, now);
-
-        Ok(JoinPlan {
-            before,
-            ends_split: split.is_some(),
-            chosen: Some(chosen),
-            nodes: link.iter().flat_map(|link| &link.nodes).map(ToString::to_string).collect(),
-            policy: policy.map_err(|error| match own {
-                Some(_) => Error::BreaksPolicy(error.into()),
-                None => TrustStateError::Policy(error).into(),
-            })?,
-            has_own_policy: own.is_some(),
-            after: Membership {
-                chain,
-                address: address.or(implied).map(|address| address.to_string()),
-            },
-        })
+    /// Like [`Call::plan_join`], for the version that a link names.
+    #[doc(hidden)]
+    pub fn plan_invitation(&self, link: &Invitation) -> Result<JoinPlan> {
+        Ok(self.joining_client()?.plan_invitation(&self.machine.store()?, link)?)
     }
 
-    /// Adds the later versions that the mirrors have. Each new version may list further mirrors,
-    /// which are asked in turn.
-    fn advance_by_mirrors(
-        &self,
-        chain: &mut Chain,
-        address: Option<&Address>,
-        has_joined: bool,
-    ) -> Result<()> {
-        let asker = if address.is_some() { self.clone() } else { self.unattended() };
-
-        while let Some(mirrors) = asker.mirrors_of(address.cloned(), Some(chain))? {
-            let known = chain.clone();
-            let (longer, split) =
-                self.block_on_thread(move || (advance(&mirrors, known), mirrors.split()))?;
-            if has_joined && let Some(both) = split {
-                rival_versions::remember(&self.machine, both)?;
-            }
-
-            let Some(longer) = longer? else { break };
-            *chain = longer;
-        }
-        Ok(())
-    }
-
-    /// Returns the chain that ends with `chosen`. Fails unless that version decides between the
-    /// `tips` of a split, which a link from before the split does not.
-    fn chosen_branch(&self, own: &Chain, chosen: &Document, tips: &[Document; 2]) -> Result<Chain> {
-        if let Some(branch) = self.trace(own, chosen.clone())?
-            && tips.iter().any(|tip| branch.find(&tip.acknowledgement()).is_some())
-        {
-            return Ok(branch);
-        }
-        Err(rival_versions::fork(tips).into())
+    /// A plan shows the policy that will apply later, which is never that of one call.
+    fn joining_client(&self) -> Result<GroupClient> {
+        self.with_policy(None).client()
     }
 
     /// Joins the group, and downloads the votes of its members.
     pub fn join(&self, plan: JoinPlan) -> Result<()> {
-        let JoinPlan { before, mut after, chosen, nodes, ends_split, .. } = plan;
-        after.forget_removed_address();
-        let store = self.machine.store()?;
-        let first = after.chain.current().first();
-
-        // The store has lost the file of a private group. Its builds must not reach the new group.
-        if before.is_none() && Ties::read(store.home())?.private.is_some_and(|lost| lost != first) {
-            self.withhold_private()?;
-        }
-
-        self.machine.group_file().change(|stored| {
-            if let Some(stored) = stored {
-                // Another command may have changed the group since the plan was made. Only the last
-                // version is compared: the node may have added earlier ones, and will add them
-                // again.
-                let found = stored.chain.current();
-                let mut expected = before.iter().chain([&after]);
-                if !expected.any(|own| own.chain.current().id() == found.id()) {
-                    return Err(other_group(found));
-                }
-                Agreement::keep(store.home(), &stored.chain)?;
-            } else {
-                Agreement::begin(store.home(), &after.chain)?;
-            }
-
-            if ends_split && let Some(chosen) = &chosen {
-                Agreement::choose(store.home(), &after.chain, chosen)?;
-                Agreement::switch(store.home(), &after.chain, chosen)?;
-            }
-
-            self.machine.mark_privacy(&after, None)?;
-            Ok(after)
-        })?;
-
-        if ends_split {
-            rival_versions::end(&self.machine, first, true)?;
-        }
-        if let Some(chosen) = &chosen {
-            self.machine.agree(chosen)?;
-        }
-        if !nodes.is_empty() {
-            Ties::change(self.machine.home(), |ties| ties.nodes.clone_from(&nodes))?;
-        }
-
-        store::shared::share_again(self.machine.home(), &first).map_err(LookupError::from)?;
-        self.forget_mirrors();
-        self.for_results().ask_mirrors(&store)
+        let _store = self.machine.store()?;
+        self.offline_client().join(plan)?;
+        self.refresh(Depth::Reports)
     }
 
     /// Leaves the group, even if its file is damaged. Installed programs and statements stay.
@@ -244,76 +42,6 @@ impl Call {
         if let (Ok(config), Ok(roster)) = (self.machine.config(), self.machine.roster().read()) {
             self.keep_policy_valid(config.policy, &roster)?;
         }
-
-        self.forget_mirrors();
-        self.withhold_private()?;
-
-        local::cache::remove(&Ties::path(self.machine.home()))?;
-        local::cache::remove(&rival_versions::proofs(&self.machine).0)?;
-        local::cache::remove(&AdmissionFile::new(self.machine.home()).0.0)?;
-        local::cache::remove(Stock::new(self.machine.home()).path())?;
-        local::cache::remove(&attest::briefing::directory(self.machine.home()))?;
-        if self.machine.group_file().path().exists() {
-            local::cache::remove(&net::book::file(self.machine.home()).0)?;
-        }
-
-        let removed = std::fs::remove_file(self.machine.group_file().path());
-        // This comes last, because a group without an agreement has the rule of its last version.
-        local::cache::remove(&Agreement::path(self.machine.home()))?;
-        match removed {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                Err(MemberError::NoGroup.into())
-            }
-            result => Ok(result?),
-        }
+        Ok(self.offline_client().leave()?)
     }
-
-    /// Stops sharing what the store has shared in a private group. Without the group, its node
-    /// would serve those builds to everyone.
-    fn withhold_private(&self) -> Result<()> {
-        let home = self.machine.home();
-        let Some(group) = self.private_group()? else { return Ok(()) };
-
-        if NodeClient::connect(home).is_ok() {
-            return Err(ExtraError::LeavesWhileServing.into());
-        }
-        Ok(store::shared::withhold(home, &group).map_err(LookupError::from)?)
-    }
-
-    /// Returns the id of the store's private group. Two files record it, so a user can leave even
-    /// if one of them is damaged.
-    fn private_group(&self) -> Result<Option<GroupId>> {
-        let home = self.machine.home();
-
-        // The errors stay out of the log, because they may quote the group's secret.
-        let Ok(group) = self.machine.group() else {
-            warn!("cannot read the group's file");
-            return Ok(Ties::read(home)?.private);
-        };
-        if let Some(group) = group
-            && Audience::read(home) != Audience::Everyone
-        {
-            return Ok(Some(group.first()));
-        }
-
-        let Ok(ties) = Ties::read(home) else {
-            warn!("cannot read whether the store's earlier group was private");
-            return Ok(None);
-        };
-        Ok(ties.private)
-    }
-
-    /// Like [`Machine::group`], but asks the mirrors first.
-    pub fn latest_group(&self) -> Result<Option<Document>> {
-        if self.machine.group()?.is_some() {
-            self.ask_mirrors(&self.machine.store()?)?;
-        }
-        self.machine.group()
-    }
-}
-
-/// Returns the error for a store that follows `found`, and not the group that the user has chosen.
-fn other_group(found: &Document) -> Error {
-    let terms = found.terms();
-    MemberError::OtherGroup { name: terms.name.clone(), number: terms.number }.into()
 }

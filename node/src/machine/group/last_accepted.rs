@@ -11,6 +11,7 @@ use eval::Mode;
 use protocol::{id::ActionId, name::Name};
 use run::profile::Installed;
 use store::Store;
+use sync::DeliveredSets;
 use tracing::debug;
 use trust::{
     group::{Document, PackageSet},
@@ -18,7 +19,6 @@ use trust::{
     verdict::Verdict,
 };
 
-use super::earlier_sets::DeliveredSets;
 use crate::{
     lag::{self, Decision, Hindrance, Lag, SETS_BEHIND_MAX, Urgency},
     machine::{
@@ -93,7 +93,8 @@ impl Call {
             return Ok(None);
         }
 
-        let mut delivered = DeliveredSets::new(self)?;
+        let client = self.client()?;
+        let mut delivered = client.delivered_sets(&store)?;
         let mut skipped = Vec::from_iter(delivered.next_set()?);
         let root = loop {
             let Some(set) = delivered.next_set()? else { return Ok(None) };

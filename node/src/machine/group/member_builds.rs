@@ -96,7 +96,8 @@ impl Call {
 
         // Each package would otherwise connect to the group's nodes anew.
         let _connected = self.connect(&store, Reach::Peers)?;
-        let group = self.latest_group()?.ok_or(MemberError::NoGroup)?;
+        self.load_votes(&store)?;
+        let group = self.machine.group()?.ok_or(MemberError::NoGroup)?;
         group.check_expiry(attest::now())?;
 
         let own = group.member(&self.machine.keys().attesters()?);
@@ -109,9 +110,9 @@ impl Call {
         // A job with a key file learns its earlier votes from the mirrors. If it cannot reach them,
         // it would build everything again.
         if Some(member) != own
-            && self.insist(&store)?
-            && let Some(contact) = self.last_contact().filter(|contact| contact.is_cut_off())
-            && let Some(unreached) = contact.unreached()
+            && self.insist(&store, self.request.depth)?
+            && let Some(last) = self.request.sync_state.last().filter(|last| last.is_cut_off())
+            && let Some(unreached) = last.unreached()
         {
             return Err(unreached.into());
         }
@@ -168,7 +169,7 @@ impl Call {
             request.policy = Some(json!({ "rule": member, "dissent": "ignore" }));
             request.is_for_others = true;
             request.reading = BuildOptions { share: true, jobs, ..BuildOptions::default() };
-            request.deadline = deadline;
+            request.limit.deadline = deadline;
         })
     }
 
@@ -207,7 +208,7 @@ impl Call {
         mut agenda: Agenda,
         publish: &dyn Fn(),
     ) -> Result<GroupBuild> {
-        let collector = self.without_builds().with(|request| request.deadline = None);
+        let collector = self.without_builds().with(|request| request.limit.deadline = None);
         let mut space = Space::new(store);
         let mut result = GroupBuild::default();
 
@@ -222,7 +223,11 @@ impl Call {
         }
 
         let mut last_duty = Duty::Share;
-        while let Some(turn) = agenda.next(self, store)? {
+        loop {
+            // Other members may have built packages meanwhile, or the admins withdrawn them.
+            collector.refresh_unless_recent(store, self.request.depth)?;
+            let Some(turn) = agenda.next(self, store)? else { break };
+
             let is_less_urgent = turn.duty > last_duty;
             if is_less_urgent && result.left.is_empty() {
                 publish();
@@ -272,7 +277,8 @@ impl Call {
         member: &Name,
         space: &Space,
     ) -> Result<()> {
-        if space.is_used_up || self.request.deadline.is_some_and(|end| end <= Instant::now()) {
+        if space.is_used_up || self.request.limit.deadline.is_some_and(|end| end <= Instant::now())
+        {
             return Err(Error::TimeUp);
         }
         job.until_withdrawn(self, member).build_job(store, job)

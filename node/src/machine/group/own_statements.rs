@@ -49,7 +49,10 @@ impl Machine {
         }
 
         // A public group may become private, and the node must then be known already.
-        if current.member(&own).is_some() && self.keys().has_node() && self.group_has_nodes()? {
+        if current.member(&own).is_some()
+            && self.keys().has_node()
+            && self.group_files().has_nodes()?
+        {
             let node = self.keys().node()?.verifying_key().to_bytes();
             if signed.node.is_none_or(|named| named.tag != current.node_tag(&node)) {
                 owed.push(current.name_node(&node));

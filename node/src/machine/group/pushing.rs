@@ -14,6 +14,7 @@ use attest::{
 use mirror::{Destination, diskless, hosting, push};
 use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name, release::Release};
 use store::Store;
+use sync::Depth;
 use trust::{
     group::{Chain, Document, PackageSet},
     roster::SELF,
@@ -21,11 +22,8 @@ use trust::{
 
 use self::batch::{Batch, FirstPages};
 use crate::machine::{
-    Call, Machine, MemberError, Reach, Result,
-    error::extra::ExtraError,
-    group::{envelopes::EnvelopePush, logins},
-    purpose::Feeds,
-    results::reports::Reports,
+    Call, Machine, MemberError, Reach, Result, error::extra::ExtraError,
+    group::envelopes::EnvelopePush,
 };
 
 /// Maximum size of another member's feed at a builder's home. A forge refuses a whole commit for
@@ -87,12 +85,10 @@ struct OwnFeeds {
 
 /// Like [`Call::push`], with all options.
 pub fn push(call: &Call, place: &Path, options: PushOptions) -> Result<Pushed> {
-    let call = match call.request.feeds {
-        Feeds::Whole => call.clone(),
-        Feeds::Excerpts => call.with_whole_feeds(),
-    };
+    let call = call.with_whole_feeds();
     if options.sources == Some(Sources::Private) {
-        call.check_mirrors_are_guarded()?;
+        call.refresh_once()?;
+        call.client()?.check_mirrors_are_guarded()?;
     }
 
     let pushed = call.write_mirror(place, options)?;
@@ -158,7 +154,8 @@ impl Call {
 
         let store = self.machine.store()?;
         let to = Arc::new(self.machine.destination(&store, place)?);
-        let group = self.latest_group()?;
+        self.refresh(Depth::WholeFeeds)?;
+        let group = self.machine.group()?;
         let own = self.machine.keys().attesters()?;
         let builder = builder.map(|key| self.machine.unlock(key)).transpose()?;
         let membership = self.machine.group_file().read()?;
@@ -238,12 +235,13 @@ impl Call {
             return Ok(pages);
         }
 
-        let reports = Reports::new(&self.onlooker(group), store)?;
+        let reports = self.onlooker(group).client()?.reports(store)?;
         for catalogue in group.terms().packages.iter().filter_map(PackageSet::catalogue) {
-            reports.shelf.catalogue(catalogue.page())?;
+            reports.pages.catalogue(catalogue.page())?;
         }
 
-        let sets = self.known_sets()?.into_iter().chain(group.terms().packages.clone());
+        let sets =
+            self.offline_client().known_sets()?.into_iter().chain(group.terms().packages.clone());
         pages.catalogues.extend(sets.filter_map(|set| Some(set.catalogue()?.page())));
         pages.reports.extend(reports.signatures.iter().filter_map(|signature| signature.page));
         Ok(pages)
@@ -320,7 +318,7 @@ impl Call {
     /// Adds the feeds of all voters to the site in `directory`.
     pub fn push_feeds(&self, store: &Arc<Store>, directory: &Path) -> Result<()> {
         let to = self.machine.destination(store, directory)?;
-        self.with_whole_feeds().ask_mirrors(store)?;
+        self.with_whole_feeds().load_votes(store)?;
 
         let trust = self.judgement(store, None)?;
         let keys = trust.voters().keys().map(|(key, _)| *key);
@@ -345,7 +343,7 @@ impl Call {
         }
 
         // Projects may have locked the earlier sets, so a new mirror needs those too.
-        nars.extend(self.known_sets()?.iter().map(|set| set.nar));
+        nars.extend(self.offline_client().known_sets()?.iter().map(|set| set.nar));
         nars.extend(self.machine.offered()?);
 
         // Users can compare the results of a disputed step only if each side supplies its own.
@@ -452,7 +450,7 @@ impl Machine {
     /// Returns `false` if a private group has no mirror, or only the web servers of its nodes.
     fn has_guarded_mirror(&self, group: &Document) -> Result<bool> {
         for mirror in &group.terms().mirrors {
-            if group.secret().is_none() || logins::covers(self, mirror)? {
+            if group.secret().is_none() || self.group_files().has_login(mirror)? {
                 return Ok(true);
             }
         }

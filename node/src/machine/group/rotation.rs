@@ -5,7 +5,6 @@ use attest::key::KeyFile;
 use protocol::key::AttesterKey;
 use trust::group::Document;
 
-use super::rival_versions;
 use crate::machine::{Call, Changes, Error, Result, error::extra::ExtraError};
 
 #[doc(hidden)]
@@ -13,11 +12,11 @@ impl Call {
     /// Returns `true` if `key` is an admin. Fails if it cannot pass that role on by itself now.
     pub fn must_pass_role(&self, key: AttesterKey) -> Result<bool> {
         let was_admin = self.machine.group()?.is_some_and(|group| is_admin(&group, key));
-        let latest = match self.latest_group() {
+        let latest = match self.refresh_once() {
             // A fault of the group, such as a split, must not keep an ordinary member from
             // rotating.
             Err(Error::Group(_)) if !was_admin => None,
-            latest => latest?,
+            refreshed => refreshed.and_then(|()| self.machine.group())?,
         };
         let Some(group) = latest.filter(|group| is_admin(group, key)) else { return Ok(false) };
 
@@ -28,7 +27,7 @@ impl Call {
         // Signing a second successor could split the group. The draft of an interrupted rotation is
         // harmless, because it has never left this machine.
         if self.machine.keys().successor()?.is_none()
-            && rival_versions::has_signed_successor(&self.machine, &group)?
+            && self.machine.group_files().has_signed_successor(&group)?
         {
             return Err(ExtraError::RotatesBesideDraft.into());
         }
@@ -45,7 +44,7 @@ impl Call {
             ..Changes::default()
         })?;
 
-        rival_versions::remember_signature(&self.machine, &draft)?;
+        self.machine.group_files().remember_signature(&draft)?;
         for key in [old, new] {
             let key = self.machine.unlock(key)?;
             draft.add_signature(key.attester(), key.sign_message(&draft.message())?)?;

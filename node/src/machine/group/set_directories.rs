@@ -57,7 +57,11 @@ impl Call {
             return Ok(None);
         }
 
-        let mut sets = self.known_sets()?.into_iter().chain(group.terms().packages.iter().cloned());
+        let mut sets = self
+            .offline_client()
+            .known_sets()?
+            .into_iter()
+            .chain(group.terms().packages.iter().cloned());
         Ok(sets.find(|set| self.set_place(&set.nar) == root))
     }
 

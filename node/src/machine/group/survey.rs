@@ -15,6 +15,7 @@ use std::{
 
 use protocol::{id::NarHash, output::Output};
 use store::Store;
+use sync::RECENT_SETS;
 use trust::group::{Document, PackageSet, catalogue::Offer};
 
 use self::examiner::Examined;
@@ -28,10 +29,7 @@ use super::{
 };
 use crate::{
     lag::SETS_BEHIND_MAX,
-    machine::{
-        Call, Result,
-        results::catalogues::{self, RECENT_SETS},
-    },
+    machine::{Call, Result, results::catalogues},
 };
 
 /// Maximum age of the examination of a package in the current or the waiting set.
@@ -122,7 +120,7 @@ impl<'s> Surveyor<'s> {
     /// that no later set has accepted are examined.
     fn add_past(&mut self, current: &Set, recent: usize) -> Result<Vec<Set>> {
         let group = &self.examiner.group;
-        let mut past = self.examiner.onlooker.known_sets()?;
+        let mut past = self.examiner.onlooker.offline_client().known_sets()?;
         past.retain(|set| live_sets(group).all(|live| live.nar != set.nar));
 
         let mut unaccepted = BTreeSet::from_iter(self.attributes(group.packages(attest::now())));

@@ -8,6 +8,7 @@ use std::{
 
 use protocol::{id::NarHash, key::AttesterKey, output::Output};
 use store::Store;
+use sync::{PageStore, Reports};
 use tracing::debug;
 use trust::{
     group::{Document, PackageSet, catalogue::Offer},
@@ -23,11 +24,7 @@ use trust::{
 use super::upkeep::Package;
 use crate::machine::{
     Call, Result,
-    results::{
-        catalogues::{self, Offers},
-        reports::Reports,
-        shelf::Shelf,
-    },
+    results::catalogues::{self, Offers},
 };
 
 /// The state of one attribute, as far as the tables tell.
@@ -69,7 +66,7 @@ impl Tables {
         group: &Document,
         earlier: Memory,
     ) -> Result<Self> {
-        let mut reports = Reports::new(&call.within_store().onlooker(group), store)?;
+        let mut reports = call.within_store().onlooker(group).client()?.reports(store)?;
         // Stale votes count here, so that the archives are still there when the members return from
         // a long holiday.
         reports.trust = reports.trust.map_policy(Policy::ageless);
@@ -85,7 +82,7 @@ impl Tables {
     }
 
     pub(super) fn catalogue(&mut self, first: Output) -> Arc<Parsed<Offer>> {
-        let shelf = &self.reports.shelf;
+        let shelf = &self.reports.pages;
         let known =
             self.earlier.catalogues.remove(&first).filter(|known| known.is_intact(&shelf.store));
         self.memory
@@ -96,7 +93,7 @@ impl Tables {
     }
 
     fn table(&mut self, first: Output) -> Arc<Parsed<Entry>> {
-        let shelf = &self.reports.shelf;
+        let shelf = &self.reports.pages;
         let known =
             self.earlier.tables.remove(&first).filter(|known| known.is_intact(&shelf.store));
         self.memory
@@ -225,7 +222,7 @@ impl Tables {
     }
 
     fn has_builds(&self) -> Result<bool> {
-        Ok(self.reports.shelf.store.realisations()?.next().is_some())
+        Ok(self.reports.pages.store.realisations()?.next().is_some())
     }
 
     fn is_own(&self, support: &Support) -> bool {
@@ -234,7 +231,7 @@ impl Tables {
 }
 
 impl<T: serde::de::DeserializeOwned> Parsed<T> {
-    fn read(shelf: &Shelf, first: Output) -> Arc<Self> {
+    fn read(shelf: &PageStore, first: Output) -> Arc<Self> {
         let contents = table::read(&|pages| shelf.load(pages), first);
 
         let mut entries = BTreeMap::new();

@@ -40,7 +40,7 @@ pub fn waiting(call: &Call, group: &Document) -> Result<Option<SetUpdate>> {
 
 /// Sends a notice for each update that lies between two versions, as [`review`] selects them.
 pub fn tell(call: &Call, old: Option<&Document>, new: &Document) -> Result<()> {
-    for update in call.for_results().hurried().set_updates(old, new, Depth::Versions)? {
+    for update in call.hurried().set_updates(old, new, Depth::Versions)? {
         call.machine.tell(Notice::SetUpdate(&update));
     }
     Ok(())
@@ -63,7 +63,7 @@ impl Call {
     fn hurried(&self) -> Self {
         let end = Instant::now() + DOWNLOAD_TIMEOUT;
         self.with(|request| {
-            request.deadline = Some(request.deadline.map_or(end, |own| own.min(end)))
+            request.limit.deadline = Some(request.limit.deadline.map_or(end, |own| own.min(end)))
         })
     }
 
@@ -134,7 +134,7 @@ impl Call {
         }
 
         let (before, after) = (before.join(PROJECT), after.join(PROJECT));
-        let reader = self.with(|request| request.deadline = None);
+        let reader = self.with(|request| request.limit.deadline = None);
         let compares_builds =
             depth == Depth::Sources && new.attributes.len() <= COMPARED_BUILDS_MAX;
         update.packages = compare_versions(

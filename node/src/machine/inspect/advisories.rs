@@ -162,7 +162,9 @@ fn check_upgrades(
         }
         let project =
             if checked.is_pinned { Project::builtin() } else { Project::from(&program.from) };
-        match bills::packages(call, &project, Some(&program.from.attribute))
+        match call
+            .refresh_for_program(&project)
+            .and_then(|()| bills::packages(call, &project, Some(&program.from.attribute)))
             .map(|mut found| found.pop())
         {
             Ok(Some(new)) if new.bill != subject.bill => upgrades.push((checked, new)),

@@ -6,6 +6,7 @@ use bom::bill::{Bill, Contents};
 use eval::{Evaluation, Mode, Root};
 use protocol::id::NarHash;
 use run::profile::Installed;
+use sync::Depth;
 
 use crate::{
     machine::{
@@ -44,9 +45,15 @@ pub(super) enum Shipment {
 /// Returns the packages with a name, or else all of the project. An installed program comes before
 /// a built-in package, but after one of the project.
 pub fn find(call: &Call, project: &Project, name: Option<&str>) -> Result<Vec<Subject>> {
-    let Some(name) = name else { return packages(call, project, None) };
+    let Some(name) = name else {
+        call.refresh_for(project, Depth::Reports)?;
+        return packages(call, project, None);
+    };
     let package = PackageName::parse(name, project.file.as_deref())?;
     if project.is_named() || matches!(package, PackageName::Link(_) | PackageName::ReleaseFile(_)) {
+        if project.builtin {
+            call.refresh_once()?;
+        }
         return packages(call, project, Some(name));
     }
     let program = match Tools::find()?.filter(|tools| tools.tools.contains_key(name)) {
@@ -62,6 +69,8 @@ pub fn find(call: &Call, project: &Project, name: Option<&str>) -> Result<Vec<Su
         }
         call.machine.tell(Notice::ShadowsInstalled(name));
     }
+
+    call.refresh_for_program(project)?;
     packages(call, &call.project_for_program(project, name)?, Some(name))
 }
 

@@ -172,7 +172,7 @@ impl<'e> Export<'e> {
     /// Returns the claims in the store, and those in the excerpts of a light client.
     fn claims(&self, action: &ActionId) -> Result<Vec<Signed>> {
         let mut claims = self.store.claims(action)?;
-        let light = self.call.light_feeds(self.store)?;
+        let light = self.call.offline_client().light_feeds(self.store)?;
         claims.extend(light.and_then(|light| light.available_claims(action)).unwrap_or_default());
         Ok(claims)
     }

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::machine::{
     Call, Error, Event, Project, Result, Supply, package_name::PackageName,
-    release::by_name::OpenedRelease,
+    release::by_name::OpenedRelease, results::lookup::program_output,
 };
 
 /// An installed program whose package has changed. The versions are equal if only its build has.
@@ -34,6 +34,8 @@ impl Current {
 impl Call {
     /// Checks the named programs, or else all. Also returns `false` if any could not be checked.
     pub fn outdated(&self, names: &[Name]) -> Result<(Vec<Outdated>, bool)> {
+        self.refresh_for_released_caller()?;
+
         let mut programs = self.machine.profile()?.programs()?;
         if let Some(name) = names.iter().find(|name| !programs.contains_key(*name)) {
             return Err(ProfileError::NotInstalled(name.clone()).into());
@@ -78,7 +80,7 @@ impl Call {
 
     pub(crate) fn current_package(&self, project: &Project, attribute: &str) -> Result<Current> {
         if let Some(accepted) = self.accepted_by_entries(project, attribute)? {
-            let output = accepted.output().map(|output| output.nar);
+            let output = program_output(&accepted).map(|output| output.nar);
             return Ok(Current { version: accepted.details.package.version, output });
         }
 

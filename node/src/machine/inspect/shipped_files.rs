@@ -70,7 +70,7 @@ fn known_output(
     root: &Root,
     evaluation: &Evaluation,
 ) -> Result<Option<Output>> {
-    call.ask_mirrors(store)?;
+    call.load_votes(store)?;
     let trust = call.judgement(store, None)?;
     let resolution = trust.resolve(&evaluation.derivations, &[root.derivation].into())?;
     let outputs =

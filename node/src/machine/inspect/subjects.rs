@@ -42,11 +42,11 @@ impl Subject {
     }
 }
 
-/// Finds the meaning of `text`, after asking the group for new votes. A name means the first of
+/// Finds the meaning of `text`, and loads the votes that judge it. A name means the first of
 /// these: a pinned tool, a package of the project, an installed program, a package of the set, a
 /// file, and a command on the `PATH`.
 pub fn find(call: &Call, store: &Arc<Store>, project: &Project, text: &str) -> Result<Subject> {
-    call.ask_mirrors(store)?;
+    call.load_votes(store)?;
     let finder = Finder { call, store };
     if text.starts_with("act:") {
         return finder.action(call.find_action(store, project, text)?, None);

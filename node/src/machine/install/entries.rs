@@ -7,13 +7,14 @@ use bom::bill::Bill;
 use eval::{Evaluation, Root};
 use run::profile::Selection;
 use store::Store;
+use sync::Accepted;
 use tracing::debug;
 
 use super::candidates::Candidate;
 use crate::{
     machine::{
         BuildOptions, Call, Package, Project, Result, label,
-        results::{details, reports::Accepted, shelf::Shelf},
+        results::{details, lookup::program_output},
     },
     realise::Event,
     trails::{Basis, Trail},
@@ -66,7 +67,7 @@ impl Call {
 
         let Some(accepted) = self.accepted_by_entries(project, attribute)? else { return Ok(None) };
         let Some(root) = details::to_root(&accepted.details, attribute) else { return Ok(None) };
-        let Some(output) = accepted.output() else { return Ok(None) };
+        let Some(output) = program_output(&accepted) else { return Ok(None) };
         let bill = match serde_json::from_value(accepted.details.bill.clone()) {
             Ok(bill) => bill,
             Err(error) => {
@@ -98,14 +99,13 @@ impl Call {
         accepted: &Accepted,
         root: &Root,
     ) -> Result<bool> {
-        let Some(output) = accepted.output() else { return Ok(false) };
+        let Some(output) = program_output(accepted) else { return Ok(false) };
         let Some(last) = accepted.details.steps.last() else { return Ok(false) };
         if self.is_offline() {
             return Ok(false);
         }
 
-        let shelf = Shelf::new(self, store);
-        let suppliers = shelf.suppliers()?;
+        let client = self.client()?;
 
         let observer = self.machine.frontend.building(&[label(root)]);
         let begun = Instant::now();
@@ -115,9 +115,9 @@ impl Call {
         );
 
         let wanted = [(output.nar, output.size)].into();
-        let downloaded = self.block_on(suppliers.download(&wanted, |done, total| {
+        let downloaded = client.download(store, &wanted, |done, total| {
             observer.on_event(&root.derivation, Event::Substituting { done, total })
-        }));
+        });
         if let Ok(Ok(())) = downloaded {
             observer.on_event(&root.derivation, Event::Substituted(begun.elapsed()));
         }
@@ -127,7 +127,7 @@ impl Call {
         debug!(%error, "cannot download an accepted output");
 
         // A source that is only out of reach must not start a long build.
-        if let Some(unreached) = self.last_contact().and_then(|contact| contact.unreached()) {
+        if let Some(unreached) = self.request.sync_state.last().and_then(|last| last.unreached()) {
             return Err(unreached.into());
         }
         Ok(false)

@@ -13,7 +13,7 @@ use crate::{
 /// its own sets are neither downloaded nor evaluated.
 pub fn find(call: &Call, tools: &Tools) -> Result<Vec<PackageChange>> {
     let is_of_group = tools.tools.values().any(|tool| tool.source.group.is_some());
-    if call.for_results().latest_group()?.is_none() && is_of_group {
+    if call.current_set()?.is_none() && is_of_group {
         return Err(ExtraError::InactiveTools.into());
     }
 

@@ -346,7 +346,7 @@ pub fn is_trusted(call: &Call, tools: &Tools) -> Result<bool> {
 
     // A colleague may have pinned tools from a set that this store has not heard of yet. If the
     // group cannot be updated, such a set merely needs an approval.
-    if let Err(error) = call.for_results().latest_group() {
+    if let Err(error) = call.refresh_once() {
         debug!(%error, "cannot update the group");
     }
 

@@ -69,6 +69,9 @@ impl InstallPlan {
 
 impl Call {
     pub fn plan_install(&self, request: &InstallRequest) -> Result<InstallPlan> {
+        if request.file.is_none() {
+            self.refresh_for_released_caller()?;
+        }
         let installed = self.machine.profile()?.programs()?;
 
         let mut candidates = Candidates::new();
@@ -103,6 +106,7 @@ impl Call {
 
     /// Plans the current versions of the named programs, or else of all.
     pub fn plan_upgrade(&self, names: &[Name]) -> Result<InstallPlan> {
+        self.refresh_for_released_caller()?;
         self.plan_partial_upgrade(names, &mut Setbacks::Fatal)
     }
 
@@ -151,6 +155,7 @@ impl Call {
         attribute: &str,
     ) -> Result<()> {
         let project = self.project_for_program(project, attribute)?;
+        self.refresh_for_released_project(&project)?;
         if let Some(accepted) = self.accepted_by_entries(&project, attribute)? {
             let set = self.set_place(&accepted.set);
             return self.plan_tools(

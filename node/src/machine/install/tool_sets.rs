@@ -12,7 +12,7 @@ use crate::{
     machine::{
         Call, Error, Project, Result,
         error::extra::{ExtraError, KnownVersions},
-        group::{earlier_sets::DeliveredSets, updates::waiting_set},
+        group::updates::waiting_set,
     },
     release::PROJECT,
     sets::{self, Origin, Pin},
@@ -84,10 +84,10 @@ impl<'c> ToolSets<'c> {
         }
 
         self.check_group()?;
-        let set = match self.call.for_results().latest_group()?.filter(Document::has_results) {
-            Some(group) => {
+        let set = match self.call.current_set()?.filter(|set| set.catalogue().is_some()) {
+            Some(set) => {
                 self.call.check_quorum(&self.call.machine.store()?)?;
-                self.locked_set(group.packages(attest::now()).archive())
+                self.locked_set(set.archive())
             }
             None => self.call.pin_newest(&set_name(), &self.origin())?,
         };
@@ -222,7 +222,8 @@ impl<'c> ToolSets<'c> {
     /// on.
     fn find_delivered(&self, mut is_wanted: impl FnMut(&Pin) -> Result<bool>) -> Result<Search> {
         if self.group.is_some() {
-            let mut delivered = DeliveredSets::new(self.call)?;
+            let client = self.call.client()?;
+            let mut delivered = client.delivered_sets(&self.call.machine.store()?)?;
             while let Some(set) = delivered.next_set()?.map(|set| self.locked_set(set.archive())) {
                 if is_wanted(&set)? {
                     return Ok(Search::found(set));

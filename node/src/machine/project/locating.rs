@@ -40,6 +40,12 @@ impl Project {
         Self { file: Some(path.into()), ..Self::default() }
     }
 
+    /// Returns `true` if the built-in packages are meant, or those of the group that replace them.
+    pub(crate) fn means_set(&self) -> bool {
+        let has_own_file = Path::new(BUILD_FILE).symlink_metadata().is_ok();
+        self.file.is_none() && self.root.is_none() && (self.builtin || !has_own_file)
+    }
+
     /// Returns `false` if the current directory decides.
     pub fn is_named(&self) -> bool {
         self.file.is_some() || self.root.is_some() || self.builtin
@@ -97,7 +103,7 @@ impl Call {
         if first.is_empty() || first.contains('/') {
             return Ok(false);
         }
-        if let Some(set) = self.for_results().set_of_project(&Project::builtin())?
+        if let Some(set) = self.set_of_project(&Project::builtin())?
             && self.offer(&set, first)?.is_some()
         {
             return Ok(true);
@@ -122,8 +128,8 @@ impl Call {
             return Ok(".".into());
         }
         self.machine.create_home()?;
-        if let Some(group) = self.latest_group()? {
-            return self.set_directory(group.packages(attest::now()));
+        if let Some(set) = self.current_set()? {
+            return self.set_directory(&set);
         }
         self.machine
             .builtin
@@ -138,8 +144,17 @@ impl Call {
             _ if project.root.is_some() => Ok(None),
             Some(file) => self.set_at(file),
             None if !project.builtin && has_build_file()? => Ok(None),
-            None => Ok(self.latest_group()?.map(|group| group.packages(attest::now()).clone())),
+            None => self.current_set(),
         }
+    }
+
+    /// Returns the set that the group's users take now. After a split, nobody knows which that is.
+    pub(crate) fn current_set(&self) -> Result<Option<PackageSet>> {
+        let Some(group) = self.machine.group()? else { return Ok(None) };
+        if !self.request.offline {
+            self.machine.group_files().check_not_split()?;
+        }
+        Ok(Some(group.packages(attest::now()).clone()))
     }
 
     /// Returns the canonical root directory, and the file to evaluate relative to it.
@@ -200,6 +215,8 @@ impl Call {
         attribute: Option<&str>,
         mode: Mode,
     ) -> Result<Request> {
+        self.refresh_for_released_project(project)?;
+
         // An empty attribute and `.` both mean the top-level value of the file.
         let attribute = attribute.filter(|text| !matches!(*text, "" | ".")).map(str::to_owned);
         let (mut root, file) = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
@@ -236,6 +253,8 @@ impl Call {
         if project.is_named() {
             return Ok(project.clone());
         }
+        self.refresh_for_released_caller()?;
+
         let first = attribute.split('.').next().unwrap_or_default();
         if !has_build_file()? {
             let above = match PackageName::parse(attribute, None) {

@@ -7,7 +7,7 @@ use local::tree::{self, Tree};
 use protocol::{id::NarHash, location::Location, name::Name, output::Output};
 
 use crate::{
-    machine::{Call, Error, Event, Machine, Result, SetError},
+    machine::{Call, Error, Event, Machine, MemberError, Result, SetError},
     release::Reference,
     sets::{Origin, Pin, archive},
 };
@@ -69,10 +69,12 @@ impl Call {
                 ));
             }
             Origin::Release(_)
-                if let Some(group) = self.latest_group()?.filter(|group| origin.is_of(group)) =>
+                if self.machine.group()?.is_some_and(|group| origin.is_of(&group)) =>
             {
+                self.refresh_once()?;
+                let set = self.current_set()?.ok_or(MemberError::NoGroup)?;
                 self.check_quorum(&self.machine.store()?)?;
-                let tree = self.tree_from_peers(group.packages(attest::now()).archive())?;
+                let tree = self.tree_from_peers(set.archive())?;
                 return Ok(Pin::new(origin.clone(), None, vec![], &tree));
             }
             Origin::Release(reference) => return self.pin_release(reference),

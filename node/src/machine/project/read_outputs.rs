@@ -104,7 +104,7 @@ impl Call {
         if roots.is_empty() {
             return Ok(Vec::new());
         }
-        self.ask_mirrors(store)?;
+        self.load_votes(store)?;
         let trust =
             self.judgement(store, self.request.reading.no_substitute.then(|| "local-only".into()))?;
         let resolution = trust.resolve(&evaluation.derivations, &roots)?;

@@ -1,10 +1,9 @@
 //! Finds the release that a name stands for. With a link, the author's vote counts for that package
 //! alone: only the call for it has the key.
 
-use std::sync::Arc;
-
 use protocol::name::Name;
 use serde_json::json;
+use sync::SyncState;
 use trust::roster::SELF;
 
 use crate::machine::{AuthorLink, Call, Found, Result, package_name::PackageName};
@@ -38,12 +37,12 @@ impl Call {
     /// voter disagrees.
     pub fn trusting(&self, author: &AuthorLink) -> Result<Self> {
         let store = self.machine.store()?;
-        self.ask_mirrors(&store)?;
+        self.load_votes(&store)?;
         let call = self.with(|request| {
             request.author = Some(author.clone());
-            request.contact = Arc::default();
+            request.sync_state = SyncState::default();
         });
-        call.ask_mirrors(&store)?;
+        call.client()?.load_author(&store, self.request.depth)?;
         let trust = call.judgement(&store, Some("local-only".into()))?;
         let name = trust.voters().name_of(&author.key).map_or(SELF, Name::as_str);
         Ok(call.with_policy(Some(json!({ "rule": name, "dissent": "hold" }))))

@@ -95,7 +95,7 @@ impl Call {
         store: &Arc<Store>,
         found: &Found,
     ) -> Result<(Judged, impl FnOnce(&mut dyn io::Write) -> io::Result<()> + use<>)> {
-        self.ask_mirrors(store)?;
+        self.load_votes(store)?;
         self.require_whole_feeds(store)?;
         let judged =
             self.judge_release(found, store, &self.evaluate_release(found, Mode::Build)?, None)?;

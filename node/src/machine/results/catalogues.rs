@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eval::{Evaluation, Mode};
 use local::tree::Tree;
-use protocol::output::Output;
 use serde_json::{Value, json};
+pub use sync::catalogue::Offers;
+use sync::catalogue::parse_offers;
 use tracing::debug;
 use trust::{
     group::{
@@ -14,20 +15,15 @@ use trust::{
     },
     results::{
         page::NewPages,
-        table::{self, Entries, Unavailable, Writer},
+        table::{self, Unavailable, Writer},
     },
 };
 
-use super::shelf::Shelf;
 use crate::{
     machine::{Call, Error, Project, Result, error::extra::ExtraError},
     release::{self, PROJECT},
     set_updates::Versions,
 };
-
-/// Number of replaced sets whose tables stay in a report, because projects are likely to
-/// have locked them.
-pub(crate) const RECENT_SETS: usize = 3;
 
 /// The usual number of names in one page.
 const PAGE_ENTRIES: usize = 128;
@@ -38,28 +34,10 @@ const NESTING_MAX: usize = 4;
 /// Maximum length of a description, in characters.
 const DESCRIPTION_CHARS_MAX: usize = 256;
 
-/// The entries of a catalogue, by their attributes.
-pub type Offers = BTreeMap<String, Offer>;
-
-/// A whole catalogue.
-pub(crate) struct Contents {
-    pub(crate) offers: Offers,
-    pub(crate) pages: Vec<Output>,
-}
-
 impl From<Unavailable> for Error {
     fn from(page: Unavailable) -> Self {
         ExtraError::NoCatalogue(page).into()
     }
-}
-
-/// Parses the entries of a catalogue. A later version of Assize may add fields, which are ignored.
-/// An entry of any other shape is skipped.
-pub(crate) fn parse_offers(entries: Entries) -> Offers {
-    entries
-        .into_iter()
-        .filter_map(|(name, value)| Some((name, serde_json::from_value(value).ok()?)))
-        .collect()
 }
 
 /// Returns the attributes that the members build.
@@ -82,32 +60,12 @@ pub(crate) fn within<'m, T>(
     items.get_key_value(attribute).into_iter().chain(inner)
 }
 
-impl Shelf {
-    pub(crate) fn offer(
-        &self,
-        catalogue: Output,
-        name: &str,
-    ) -> Result<Option<Offer>, Unavailable> {
-        let found = table::find(&|pages| self.load(pages), &[(catalogue, name)]).remove(0)?;
-        // As in `parse_offers`, an entry of an unknown shape counts as absent.
-        Ok(found.and_then(|value| serde_json::from_value(value).ok()))
-    }
-
-    pub(crate) fn catalogue(&self, first: Output) -> Result<Contents, Unavailable> {
-        let table::Contents { entries, pages, gap } = table::read(&|pages| self.load(pages), first);
-        if let Some(gap) = gap {
-            return Err(gap);
-        }
-        Ok(Contents { offers: parse_offers(entries), pages })
-    }
-}
-
 #[doc(hidden)]
 impl Call {
     /// Returns all entries of a set's catalogue, or `None` if it has none.
     pub fn offers(&self, set: &PackageSet) -> Result<Option<Offers>> {
         let Some(catalogue) = set.catalogue() else { return Ok(None) };
-        Ok(Some(Shelf::new(self, &self.machine.store()?).catalogue(catalogue.page())?.offers))
+        Ok(Some(self.client()?.pages(&self.machine.store()?).catalogue(catalogue.page())?.offers))
     }
 
     /// Returns a set with the list of the attributes that the members build, instead of its catalogue.
@@ -118,7 +76,7 @@ impl Call {
 
     /// Returns `true` if a project is a set of the group with a catalogue, in which a name is not found.
     pub fn lacks_offer(&self, project: &Project, name: &str) -> bool {
-        self.for_results().try_lacks_offer(project, name).unwrap_or_else(|error| {
+        self.try_lacks_offer(project, name).unwrap_or_else(|error| {
             debug!(package = name, %error, "cannot search the catalogue");
             false
         })
@@ -147,25 +105,18 @@ impl Call {
 }
 
 impl Call {
-    /// Returns the sets whose entries the members keep and check. For any other set, no honest member
-    /// would contradict an entry that liars have made up.
-    pub(crate) fn reported_sets(&self, group: &Document) -> Result<Vec<PackageSet>> {
-        let mut sets = self.known_sets()?;
-        sets.truncate(1 + RECENT_SETS);
-        sets.retain(|set| group.terms().packages.iter().all(|listed| listed.nar != set.nar));
-        Ok([group.terms().packages.clone(), sets].concat())
-    }
-
     /// Returns the entry for one name. Returns `None` if the set has no catalogue, if that lacks the name,
     /// or if it is unavailable: the set itself can answer in each case.
     pub(crate) fn offer(&self, set: &PackageSet, name: &str) -> Result<Option<Offer>> {
         let Some(catalogue) = set.catalogue() else { return Ok(None) };
-        Ok(Shelf::new(self, &self.machine.store()?).offer(catalogue.page(), name).unwrap_or_else(
-            |page| {
+        Ok(self
+            .client()?
+            .pages(&self.machine.store()?)
+            .offer(catalogue.page(), name)
+            .unwrap_or_else(|page| {
                 debug!(?page, "a page of the catalogue is unavailable");
                 None
-            },
-        ))
+            }))
     }
 
     /// Returns `false` if the members are known not to build an attribute of a set.
@@ -173,13 +124,13 @@ impl Call {
         let Some(catalogue) = set.catalogue() else {
             return Ok(set.attributes.iter().any(|name| name == attribute));
         };
-        let offer = Shelf::new(self, &self.machine.store()?).offer(catalogue.page(), attribute);
+        let offer = self.client()?.pages(&self.machine.store()?).offer(catalogue.page(), attribute);
         Ok(offer.map_or(true, |offer| offer.is_some_and(|offer| offer.is_built)))
     }
 
     /// Returns the old and the new versions of the built packages whose entries differ.
     pub(crate) fn changed_versions(&self, old: Catalogue, new: Catalogue) -> Result<[Versions; 2]> {
-        let shelf = Shelf::new(self, &self.machine.store()?);
+        let shelf = self.client()?.pages(&self.machine.store()?);
         let changed = table::compare(&|pages| shelf.load(pages), Some(old.page()), new.page())?;
         Ok(changed.map(|entries| {
             let built = parse_offers(entries).into_iter().filter(|(_, offer)| offer.is_built);
@@ -193,7 +144,7 @@ impl Call {
         let count = built(&offers).count() as u64;
         let entries = offers.into_iter().map(|(name, offer)| (name, Some(json!(offer))));
 
-        let shelf = Shelf::new(&self.offline(), &self.machine.store()?);
+        let shelf = self.offline().client()?.pages(&self.machine.store()?);
         let mut new = NewPages::default();
         let mut writer =
             Writer { load: &|pages| shelf.load(pages), page_entries: PAGE_ENTRIES, new: &mut new };

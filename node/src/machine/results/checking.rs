@@ -18,6 +18,7 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 use store::{LookupError, Store};
+use sync::Reports;
 use tracing::debug;
 use trust::{
     group::{Document, PackageSet},
@@ -30,7 +31,7 @@ use trust::{
     },
 };
 
-use super::{details, reports::Reports};
+use super::details;
 use crate::machine::{
     Call, Error, Project, Result,
     notice::{FalseEntry, Notice},
@@ -82,7 +83,7 @@ pub fn known(call: &Call, store: &Arc<Store>) -> Result<Vec<FalseEntry>> {
     let statuses = attest::key_statuses(store, store.attesters()?)?;
     let voters = Voters::new(group.members(), None, &statuses, attest::now());
 
-    let sets = call.reported_sets(&group)?;
+    let sets = call.offline_client().reported_sets(&group)?;
     let mut found = Vec::new();
     for (key, member) in voters.keys() {
         for set in &sets {
@@ -112,15 +113,19 @@ struct Checker<'c> {
 impl Checker<'_> {
     /// Adds the entries that a table has got since `progress` was saved.
     fn catch_up(&self, mut progress: Progress, table: &SignedTable<'_>) -> Result<Progress> {
-        let shelf = &self.reports.shelf;
-        let retractions =
-            shelf.store.key_evidence(&table.key)?.iter().filter(|item| is_retraction(item)).count();
+        let page_store = &self.reports.pages;
+        let retractions = page_store
+            .store
+            .key_evidence(&table.key)?
+            .iter()
+            .filter(|item| is_retraction(item))
+            .count();
 
         // If a page is missing for the comparison, the whole table is read below.
         if progress.table.is_some()
             && progress.retractions == retractions
             && let Ok([removed, added]) =
-                table::compare(&|pages| shelf.load(pages), progress.table, table.first)
+                table::compare(&|pages| page_store.load(pages), progress.table, table.first)
         {
             progress.unchecked.retain(|name, _| !removed.contains_key(name));
             progress.wrong.retain(|name| !removed.contains_key(name));
@@ -129,7 +134,7 @@ impl Checker<'_> {
         }
 
         // A signer must not get rid of an accusation by withholding a page from its accuser.
-        let contents = table::read(&|pages| shelf.load(pages), table.first);
+        let contents = table::read(&|pages| page_store.load(pages), table.first);
         let is_whole = contents.gap.is_none();
         progress.wrong.retain(|name| !is_whole || contents.entries.contains_key(name));
         Ok(Progress {
@@ -141,7 +146,7 @@ impl Checker<'_> {
     }
 
     fn check_table(&self, set: &PackageSet, table: &SignedTable<'_>) -> Result<()> {
-        let store = &self.reports.shelf.store;
+        let store = &self.reports.pages.store;
         let before = progress(self.call, store, &table.key, &set.nar);
         let mut progress = self.catch_up(before.clone(), table)?;
 
@@ -220,7 +225,7 @@ impl Checker<'_> {
         support: &Support,
         action: &ActionId,
     ) -> Result<Vec<Signed>, LookupError> {
-        let mut claims = self.reports.shelf.store.claims(action)?;
+        let mut claims = self.reports.pages.store.claims(action)?;
         claims.retain(|signed| {
             let claim = signed.statement();
             support.keys.contains(&claim.attester)
@@ -246,12 +251,12 @@ impl Checker<'_> {
     fn compare_with_set(&self, set: &PackageSet, name: &str, claimed: &Details) -> Result<Finding> {
         // After a dissent, the two evaluations may have read different outputs. The dispute itself
         // already keeps users from the entry.
-        let Reports { trust, shelf, .. } = &self.reports;
+        let Reports { trust, pages, .. } = &self.reports;
         for step in claimed.steps.iter().filter(|step| step.is_read) {
             if results::is_disputed(
                 trust.voters(),
                 &step.action,
-                &shelf.store.claims(&step.action)?,
+                &pages.store.claims(&step.action)?,
             ) {
                 return Ok(Finding::Unknown);
             }
@@ -321,10 +326,14 @@ impl Call {
             return Ok(Checked { false_entries: Vec::new(), is_complete: true });
         };
         let call = &self.onlooker(&group);
-        let checker =
-            Checker { call, reports: Reports::new(call, store)?, own, end: Instant::now() + time };
+        let checker = Checker {
+            call,
+            reports: call.client()?.reports(store)?,
+            own,
+            end: Instant::now() + time,
+        };
 
-        for set in &call.reported_sets(&group)? {
+        for set in &call.offline_client().reported_sets(&group)? {
             for table in checker.reports.tables(&set.nar).filter(|table| !own.contains(&table.key))
             {
                 checker.check_table(set, &table)?;

@@ -19,6 +19,7 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use store::{LookupError, Store};
+use sync::PageStore;
 use tracing::warn;
 use trust::{
     group::Document,
@@ -35,7 +36,6 @@ use self::due::Previous;
 use super::{
     checking,
     details::{self, Note},
-    shelf::Shelf,
 };
 use crate::machine::{Call, Reach, Result};
 
@@ -57,7 +57,7 @@ struct Draft {
 /// Makes the next report of one key.
 struct Drafter<'d> {
     call: &'d Call,
-    shelf: Shelf,
+    page_store: PageStore,
     group: &'d Document,
     /// The member's keys, with the signing one last.
     keys: Vec<AttesterKey>,
@@ -102,7 +102,7 @@ impl<'d> Drafter<'d> {
 
         Ok(Some(Self {
             call,
-            shelf: Shelf::new(call, store),
+            page_store: call.client()?.pages(store),
             group,
             keys,
             statuses,
@@ -119,7 +119,7 @@ impl<'d> Drafter<'d> {
     }
 
     fn outline(&self, key: &AttesterKey) -> Result<Outline> {
-        let mut outline = Outline::read(&self.shelf.store, self.call.machine.cache(), key)?;
+        let mut outline = Outline::read(&self.page_store.store, self.call.machine.cache(), key)?;
         if *key == self.key() {
             for signed in self.unstored {
                 outline.add(signed.clone());
@@ -135,8 +135,9 @@ impl<'d> Drafter<'d> {
             signature = self.outline(key)?.last_report.or(signature);
         }
         let signature = signature.as_ref().map(Signed::statement);
-        let last = signature
-            .and_then(|signed| self.shelf.read::<Report>(results::signed_report(&signed.body)?));
+        let last = signature.and_then(|signed| {
+            self.page_store.read::<Report>(results::signed_report(&signed.body)?)
+        });
         self.has_lost_entries = signature.is_some() && last.is_none();
 
         // After a retraction or a change of keys, an entry may rely on votes that no longer count.
@@ -149,11 +150,11 @@ impl<'d> Drafter<'d> {
         let last = last.unwrap_or_default();
 
         let report = Report {
-            seq: self.shelf.store.head(&self.key())?.len() + self.unstored.len() as u64,
+            seq: self.page_store.store.head(&self.key())?.len() + self.unstored.len() as u64,
             keys: self.keys.clone(),
             tables: self.tables(&last.tables, stands)?,
             disputed: self.disputed()?,
-            accused: checking::known(self.call, &self.shelf.store)?
+            accused: checking::known(self.call, &self.page_store.store)?
                 .into_iter()
                 .map(|entry| entry.key)
                 .collect(),
@@ -189,7 +190,7 @@ impl<'d> Drafter<'d> {
         old: &BTreeMap<NarHash, Output>,
         stand: bool,
     ) -> Result<BTreeMap<NarHash, Output>> {
-        let sets = self.call.reported_sets(self.group)?.into_iter();
+        let sets = self.call.offline_client().reported_sets(self.group)?.into_iter();
         let mut changes = BTreeMap::from_iter(sets.map(|set| (set.nar, Changes::new())));
 
         for (set, changes) in &mut changes {
@@ -198,7 +199,7 @@ impl<'d> Drafter<'d> {
             }
         }
 
-        for file in details::note_files(self.shelf.store.home()) {
+        for file in details::note_files(self.page_store.store.home()) {
             let note = match Note::read(&file) {
                 Ok(note) => note,
                 // The member's next round notes the package again.
@@ -235,7 +236,7 @@ impl<'d> Drafter<'d> {
     /// Applies changes to a table, or to an empty one if that is lost.
     fn update(&mut self, first: Option<Output>, changes: Changes) -> Result<Output> {
         let mut writer = Writer {
-            load: &|pages| self.shelf.load(pages),
+            load: &|pages| self.page_store.load(pages),
             page_entries: PAGE_ENTRIES,
             new: &mut self.pages,
         };
@@ -246,7 +247,7 @@ impl<'d> Drafter<'d> {
 
     /// Returns the entries of a table that the votes still bear out.
     fn entries_that_stand(&mut self, first: Output) -> Result<Changes> {
-        let contents = table::read(&|pages| self.shelf.load(pages), first);
+        let contents = table::read(&|pages| self.page_store.load(pages), first);
         let mut changes = Changes::new();
         for (name, value) in contents.entries {
             changes.insert(name, self.renewed_entry(value)?);
@@ -260,7 +261,7 @@ impl<'d> Drafter<'d> {
     fn renewed_entry(&self, old: Value) -> Result<Option<Value>> {
         let page = serde_json::from_value::<Entry>(old).map(|entry| entry.details);
         if let Ok(page) = page
-            && let Some(archive) = self.shelf.load_details(page)
+            && let Some(archive) = self.page_store.load_details(page)
             && let Some(details) = page::parse::<Details>(&archive)
         {
             return self.entry(page, &details);
@@ -280,7 +281,7 @@ impl<'d> Drafter<'d> {
 
     /// Returns the member's claims about an action, in the order of its keys.
     fn own_claims(&self, action: &ActionId) -> Result<Vec<Signed>, LookupError> {
-        let mut claims = self.shelf.store.claims(action)?;
+        let mut claims = self.page_store.store.claims(action)?;
         claims.extend(self.unstored_claims.get(action).into_iter().flatten().cloned());
         claims.retain(|signed| self.keys.contains(&signed.statement().attester));
         claims.sort_by_key(|signed| {
@@ -291,7 +292,7 @@ impl<'d> Drafter<'d> {
 
     /// Returns the actions for which the members have signed different outputs.
     fn disputed(&self) -> Result<Option<BTreeSet<ActionId>>> {
-        let store = &self.shelf.store;
+        let store = &self.page_store.store;
         let voters = Voters::new(self.group.members(), None, &self.statuses, attest::now());
         let mut disputed = BTreeSet::new();
 
@@ -343,9 +344,9 @@ impl Call {
             return Ok(());
         };
         if let Some(draft) = drafter.draft()? {
-            drafter.shelf.keep(&draft.pages)?;
+            drafter.page_store.keep(&draft.pages)?;
             // Loading the report puts its second copy into the cache.
-            drafter.shelf.load(&[draft.report]);
+            drafter.page_store.load(&[draft.report]);
             attester.append(store, draft.statement)?;
             if draft.has_lost_entries {
                 std::fs::write(loss_mark(store.home()), [])?;

@@ -8,26 +8,18 @@ use std::{
 use attest::judgement::{TrustState, TrustStateError};
 use eval::{About, Mode};
 use net::control::NodeClient;
-use protocol::{
-    action::Action,
-    evidence::Evidence,
-    id::{ActionId, bare},
-    key::AttesterKey,
-    name::Name,
-};
+use protocol::{action::Action, evidence::Evidence, id::ActionId, key::AttesterKey, name::Name};
 use serde::Serialize;
 use store::{LookupError, PrefixMatch, Store};
 use trust::{
     policy::Policy,
     provenance::Source,
-    roster::{Attester, Roster, SELF},
+    roster::{Roster, SELF},
     verdict::{RuleDetails, RuleStatus, Verdict, VoterStatus},
 };
 
 use crate::{
-    machine::{
-        Call, Error, PackageError, Project, Result, label, results::briefings::Gaps, single_root,
-    },
+    machine::{Call, Error, PackageError, Project, Result, label, single_root},
     provenance::{JudgedProvenance, ProvenanceJudge},
 };
 
@@ -80,63 +72,16 @@ impl Call {
         policy: Option<serde_json::Value>,
         evidence: &[Evidence],
     ) -> Result<TrustState> {
-        self.judgement_despite(Gaps::Doubted, store, policy, evidence)
-    }
-
-    /// Like [`Call::judgement_with`]. A light client skips old votes, and `gaps` says how the
-    /// skipped votes affect a verdict.
-    pub(crate) fn judgement_despite(
-        &self,
-        gaps: Gaps,
-        store: &Arc<Store>,
-        policy: Option<serde_json::Value>,
-        evidence: &[Evidence],
-    ) -> Result<TrustState> {
-        let policy = match policy {
+        let policy = match policy.or(self.request.policy.clone()) {
             Some(policy) => Some(policy),
-            None => self.chosen_policy()?,
+            None => self.machine.config()?.policy,
         };
-        let own = self.machine.keys().attester()?;
-        let roster = self.attesters()?;
-        let excerpts = self.excerpts(store, gaps)?;
-
-        let trust = TrustState::with_excerpts(
-            store.clone(),
-            roster,
-            policy.as_ref(),
-            own,
-            evidence,
-            excerpts,
-        )?;
-        let mut trust = trust.with_own_signers(self.machine.own_signers()?);
-        if self.request.is_binding {
-            trust = trust.map_policy(Policy::binding);
-        }
-
-        let Some(group) = self.machine.group_file().read()? else { return Ok(trust) };
-        let trust = trust.in_group(&group.chain, self.machine.cache())?;
-        self.hold_to_agreed_rule(trust, &group.chain, policy.as_ref())
+        Ok(self.judging_client(policy)?.trust_state(store, evidence)?)
     }
 
     /// Returns the user's roster with the members of the group.
     pub fn attesters(&self) -> Result<Roster> {
-        let mut roster = attest::group::roster(self.machine.home())?;
-        self.add_author(&mut roster)?;
-        Ok(roster)
-    }
-
-    /// Gives the author of a link a vote, unless their key has one already.
-    pub(crate) fn add_author(&self, roster: &mut Roster) -> Result<()> {
-        let Some(key) = self.request.author.as_ref().map(|author| author.key) else {
-            return Ok(());
-        };
-        if self.machine.keys().attester()? == Some(key) || roster.name_of(&key).is_some() {
-            return Ok(());
-        }
-
-        let name =
-            Name::new(format!("author-{:.8}", bare(&key))).expect("base32 is valid in a name");
-        Ok(roster.add(name, Attester::new(key)).map_err(TrustStateError::Own)?)
+        Ok(self.offline_client().roster()?)
     }
 
     /// Returns the user's policy, or else that of the group.
@@ -214,7 +159,7 @@ impl Call {
             });
         }
 
-        self.ask_mirrors(store)?;
+        self.load_votes(store)?;
         let judgement = self.judgement(store, None)?;
         let voted = judgement.resolve_action(&evaluation.derivations, only.derivation)?;
         Ok(Target {

@@ -18,28 +18,24 @@ use super::{
     signed_programs::SignedProgram,
 };
 use crate::{
-    machine::{
-        Call, Error, Result, notice::Notice, package_name::PackageName, results::reports::Reports,
-    },
+    machine::{Call, Error, Result, notice::Notice, package_name::PackageName},
     trails::{Fault, FaultKind, Step, Trail},
 };
 
-/// Returns the faults of the pinned and installed programs, after asking the group.
+/// Returns the faults of the pinned and installed programs.
 pub fn all_faults(call: &Call) -> Result<Vec<Fault>> {
-    let programs = listings::programs(call)?;
-    if are_independent_of_votes(call, &programs)? {
-        return Ok(Vec::new());
-    }
+    faults(&call.unattended(), listings::programs(call)?)
+}
 
-    let call = &call.unattended();
-    call.for_results().ask_mirrors(&call.machine.store()?)?;
-    faults(call, programs)
+/// Returns `true` if a new vote could concern a pinned or installed program.
+pub fn depend_on_votes(call: &Call) -> Result<bool> {
+    Ok(!are_independent_of_votes(call, &listings::programs(call)?)?)
 }
 
 /// Warns of the faults that the store knows of. A failure of the check is only a warning too,
 /// because the programs must stay usable.
 pub fn warn(call: &Call, programs: impl IntoIterator<Item = Listing>) {
-    let reader = match call.last_contact() {
+    let reader = match call.request.sync_state.last() {
         Some(_) => call.unattended(),
         None => call.unattended().within_store(),
     };
@@ -152,7 +148,7 @@ fn judge_with_reports(
     listing: &Listing,
     trail: &Trail,
 ) -> Result<Option<Fault>> {
-    let mut reports = Reports::new(call, store)?;
+    let mut reports = call.client()?.reports(store)?;
     reports.trust = reports.trust.map_policy(Policy::ageless);
     let signed = SignedProgram::new(&reports, trail);
 
@@ -161,7 +157,7 @@ fn judge_with_reports(
     let is_doubted =
         reports.court().check().is_err() || signed.as_ref().is_some_and(SignedProgram::is_doubted);
 
-    if call.partial_feed(store)?.is_some() {
+    if call.offline_client().partial_feed(store)?.is_some() {
         // The signed results take the place of the votes that the store has skipped.
         if signed.as_ref().is_some_and(SignedProgram::is_still_accepted) {
             faults.retain(|fault| {
@@ -175,7 +171,7 @@ fn judge_with_reports(
         }
 
         if (is_doubted || !faults.is_empty()) && !call.is_offline() {
-            call.ask_mirrors(store)?;
+            call.load_votes(store)?;
             trust = call.judgement(store, None)?;
             faults = step_faults(trust.clone(), listing, trail)?;
         }

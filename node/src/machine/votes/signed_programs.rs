@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use attest::judgement::TrustState;
 use local::tree::Tree;
 use protocol::{id::NarHash, name::Name};
+use sync::Reports;
 use tracing::debug;
 use trust::{
     ledger::ClaimedResult,
@@ -20,7 +21,7 @@ use super::{
     packages::JudgedPackage,
 };
 use crate::{
-    machine::{Call, Error, Result, results::reports::Reports},
+    machine::{Call, Error, Result},
     trails::{Basis, Step, Trail},
 };
 
@@ -46,7 +47,7 @@ impl<'p> SignedProgram<'p> {
         let wanted = Vec::from_iter(
             reports.tables(&basis.set).map(|table| (table.first, basis.name.as_str())),
         );
-        let found = table::find(&|pages| reports.shelf.load(pages), &wanted);
+        let found = table::find(&|pages| reports.pages.load(pages), &wanted);
         for (table, entry) in reports.tables(&basis.set).zip(found) {
             match entry {
                 Ok(Some(entry)) => match table.support(entry) {

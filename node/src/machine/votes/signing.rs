@@ -41,7 +41,7 @@ impl Call {
         }
 
         let store = self.machine.store()?;
-        self.ask_mirrors(&store)?;
+        self.load_votes(&store)?;
         key.check(&store)?;
 
         let mut unsigned = attest::unsigned_builds(&store, &key.public())?;
@@ -86,7 +86,7 @@ impl Call {
         let reach = if node.is_some() { Reach::Peers } else { Reach::Offline };
         let attester = self.attester(self.machine.unlocked_key()?, reach);
         Ok(Rebuilder::new(self.machine.builder(store), node, attester, limits)
-            .with_mirrors(self.current_mirrors()))
+            .with_mirrors(self.client()?.current_mirrors()))
     }
 }
 

@@ -11,6 +11,7 @@ use attest::judgement::TrustState;
 use protocol::{id::ActionId, name::Name};
 use serde::{Deserialize, Serialize};
 use store::Store;
+use sync::{Accepted, Reports};
 use tracing::debug;
 use trust::{
     group::{PackageSet, catalogue::Offer},
@@ -24,10 +25,7 @@ use super::{
     listings::{self, Listing},
     packages::{JudgedPackage, Status},
 };
-use crate::machine::{
-    Call, Error, Project, Result,
-    results::reports::{Accepted, Reports},
-};
+use crate::machine::{Call, Error, Project, Result};
 use crate::trails::{Fault, FaultKind, Trail};
 
 /// Maximum age of a current summary, in seconds. Votes become stale without any new statement.
@@ -103,7 +101,7 @@ pub fn summarize(
 ) -> Result<Vec<Row>> {
     let begun = Instant::now();
     let call = &call.unattended();
-    let reports = Reports::new(call, store)?;
+    let reports = call.client()?.reports(store)?;
     let state = state_hash(store, &reports)?;
     let policy = call.chosen_policy()?.unwrap_or_default().to_string();
 
@@ -184,7 +182,8 @@ fn from_entries(
         // Old votes might accept the package, but one row of a list does not justify downloading
         // them or evaluating the set.
         Err(Doubt::Quorum)
-            if reports.are_calm() || call.partial_feed(&reports.shelf.store)?.is_some() =>
+            if reports.are_calm()
+                || call.offline_client().partial_feed(&reports.pages.store)?.is_some() =>
         {
             let Offer { version, description, .. } =
                 call.offer(set, &listing.name)?.unwrap_or_default();
@@ -218,7 +217,7 @@ fn from_graph(
         Some(trust) => trust,
         none => {
             // Without the skipped votes, the package merely has no quorum.
-            if let Err(error) = call.ask_mirrors(store) {
+            if let Err(error) = call.load_votes(store) {
                 debug!(%error, "cannot get the votes for a summary");
             }
             none.insert(call.judgement(store, None)?)
@@ -282,7 +281,7 @@ pub fn for_group(call: &Call, store: &Arc<Store>, time: Duration) -> Result<Vec<
 
 /// Returns `true` if some of the group's statements are only requested when a verdict needs them.
 pub fn has_excerpts(call: &Call, store: &Store) -> Result<bool> {
-    Ok(call.partial_feed(store)?.is_some())
+    Ok(call.offline_client().partial_feed(store)?.is_some())
 }
 
 /// Summarizes a pinned or installed program. A fault of its bytes outweighs its package's verdict.

@@ -222,13 +222,13 @@ impl Keeper {
                 .chain(&self.pages)
                 .filter(|nar| store.contains(nar))
                 .count(),
-            nodes: BTreeSet::from_iter(call.block_on(call.machine.handle().company())?.nodes),
+            nodes: BTreeSet::from_iter(call.block_on(call.machine.peers.handle().company())?.nodes),
         })
     }
 
     /// Returns the number of archives that have arrived.
     fn download(&mut self, call: &Call, store: &Arc<Store>, archives: &[Output]) -> Result<usize> {
-        let suppliers = call.suppliers(store, call.machine.client().as_ref())?;
+        let suppliers = call.suppliers(store, call.machine.peers.client().as_ref())?;
         let downloads = archives.iter().map(async |archive: &Output| {
             suppliers.download(&[(archive.nar, archive.size)].into(), |_, _| {}).await
         });

@@ -45,7 +45,7 @@ impl Lookout {
     pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<TrustState>> {
         let revision = store.revision()?;
         let roster = call.attesters()?;
-        let unagreed = call.machine.open_change()?.map(|change| change.current.id());
+        let unagreed = call.machine.group_files().open_change()?.map(|change| change.current.id());
         if revision == self.revision && roster == self.roster && unagreed == self.unagreed {
             return Ok(None);
         }

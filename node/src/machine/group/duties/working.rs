@@ -8,6 +8,7 @@ use std::{
 
 use protocol::id::NarHash;
 use store::{LookupError, Store};
+use sync::Depth;
 use tracing::{debug, info};
 use trust::{
     group::Document,
@@ -78,7 +79,7 @@ impl Worker {
         self.round.take_if(|round| has_lost_entries || round.is_outdated(group.as_ref(), store));
 
         if self.round.as_mut().is_some_and(|round| !round.has_work())
-            || call.machine.member_name()?.is_none()
+            || call.machine.group_files().member_name()?.is_none()
         {
             return Ok(None);
         }
@@ -159,6 +160,7 @@ impl Round {
             return Ok(None);
         }
 
+        builder.refresh_unless_recent(store, Depth::WholeFeeds)?;
         check_ready(builder, store)?;
         let job = self.agenda.jobs.remove(turn.index);
         let attribute = job.attribute.clone();

@@ -8,6 +8,7 @@ use store::{
     LookupError, Store,
     stock::{Role, Stock},
 };
+use sync::RECENT_SETS;
 use tracing::debug;
 use trust::group::Document;
 
@@ -15,7 +16,6 @@ use super::{Examiner, live_sets};
 use crate::machine::{
     Call, Result,
     group::upkeep::{Age, Set, Stored},
-    results::catalogues::RECENT_SETS,
 };
 
 /// The list of the sets and the sources that a seed node keeps for projects that have locked an old
@@ -54,7 +54,7 @@ pub(crate) fn stored(store: &Store, group: &Document) -> Result<Vec<Stored>, Loo
 pub(crate) fn mark_old_set(call: &Call, store: &Arc<Store>, group: &Document) -> Result<bool> {
     let stock = Stock::new(store.home());
     let roles = stock.roles().map_err(LookupError::from)?;
-    let mut old = call.known_sets()?.into_iter().skip(1 + RECENT_SETS);
+    let mut old = call.offline_client().known_sets()?.into_iter().skip(1 + RECENT_SETS);
     let Some(set) = old.find(|set| !roles.contains_key(&set.nar) && store.contains(&set.nar))
     else {
         return Ok(false);

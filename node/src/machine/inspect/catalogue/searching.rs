@@ -8,7 +8,7 @@ use serde::Serialize;
 use trust::group::catalogue::Offer;
 
 use super::Entry;
-use crate::machine::{Call, Project, Reach, Result, results::catalogues::Offers};
+use crate::machine::{Call, Project, Result, results::catalogues::Offers};
 
 /// A built-in package or a release that [`Call::search`] has found.
 #[derive(Clone, Serialize)]
@@ -68,9 +68,14 @@ impl Call {
     /// Returns the built-in packages and the newest releases whose names or descriptions have all
     /// `words`.
     pub fn search(&self, words: &[String]) -> Result<Vec<Match>> {
+        self.refresh_for_released_caller()?;
+
         let mut found = self.builtin_matches()?;
         let store = self.machine.store()?;
-        let _connected = self.for_results().node(&store, Reach::Peers)?;
+        // A store without a group has had no refresh, so it gets the releases of its peers here.
+        if self.machine.group()?.is_none() {
+            self.client()?.connect_for_downloads(&store)?;
+        }
         let trust = self.judgement(&store, None)?;
         for publisher in trust.voters().keys().map(|(_, name)| name).collect::<BTreeSet<_>>() {
             for published in self.machine.releases(&trust, publisher, None)?.newest() {
@@ -95,7 +100,7 @@ impl Call {
     }
 
     fn builtin_matches(&self) -> Result<Vec<Match>> {
-        if let Some(set) = self.for_results().set_of_project(&Project::builtin())?
+        if let Some(set) = self.set_of_project(&Project::builtin())?
             && let Some(offers) = self.offers(&set)?
         {
             return Ok(catalogue_matches(offers));

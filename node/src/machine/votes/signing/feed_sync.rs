@@ -42,9 +42,9 @@ impl AskPeers {
                 let status = node.status().await?;
                 if status.synced_key == Some(own.to_string()) {
                     // The mirrors may have answered before the node had waited for its peers.
-                    let contact = self.call.last_contact();
-                    return contact
-                        .map_or(Ok(()), |contact| self.call.confirm_feed(&contact, Some(&status)));
+                    let client = self.call.offline_client();
+                    let Some(last) = client.state.last() else { return Ok(()) };
+                    return Ok(client.confirm_feed(&last, Some(&status))?);
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }

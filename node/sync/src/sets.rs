@@ -1,16 +1,20 @@
 //! Lists the package sets that a group has delivered, also before this store joined.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use protocol::id::{GroupId, NarHash};
 use serde::{Deserialize, Serialize};
+use store::Store;
 use trust::group::{Acknowledgement, Document, PackageSet};
 
-use super::versions::{self, Sources};
 use crate::{
-    lag,
-    machine::{Call, LocalNode, Reach, Result},
+    Connection, GroupClient, Result,
+    refresh::versions::{self, Sources},
 };
+
+/// Number of replaced sets whose tables stay in a report, because projects are likely to
+/// have locked them.
+pub const RECENT_SETS: usize = 3;
 
 /// The part of a version that concerns its sets. Only this part is cached, because the whole
 /// document contains the secret of a private group.
@@ -30,8 +34,10 @@ impl From<&Document> for Summary {
 
 /// The sets that users take or have taken, newest first. A set that is waiting, or that the admins
 /// have withdrawn while it was waiting, is left out.
-pub(crate) struct DeliveredSets<'c> {
-    call: &'c Call,
+pub struct DeliveredSets<'c> {
+    client: &'c GroupClient,
+    /// `None` if no version may be downloaded.
+    store: Option<Arc<Store>>,
     /// The versions in the store that are still to be read, oldest first.
     adopted: Vec<Summary>,
     /// The version before the last one that was read.
@@ -45,23 +51,39 @@ pub(crate) struct DeliveredSets<'c> {
     /// The sets of each version that was read, newest first.
     history: Vec<Vec<PackageSet>>,
     sources: Option<Sources<'c>>,
-    temporary_node: Option<LocalNode>,
+    connection: Option<Connection>,
 }
 
-impl Call {
+impl GroupClient {
     /// Returns the delivered sets that this machine knows without asking anyone.
-    pub(crate) fn known_sets(&self) -> Result<Vec<PackageSet>> {
-        let mut sets = DeliveredSets { downloads_left: 0, ..DeliveredSets::new(self)? };
+    pub fn known_sets(&self) -> Result<Vec<PackageSet>> {
+        let mut sets = DeliveredSets::new(self, None)?;
         std::iter::from_fn(|| sets.next_set().transpose()).collect()
+    }
+
+    /// Returns all delivered sets. Versions from before the store has joined are downloaded by their
+    /// hashes when they are needed.
+    pub fn delivered_sets(&self, store: &Arc<Store>) -> Result<DeliveredSets<'_>> {
+        DeliveredSets::new(self, Some(store.clone()))
+    }
+
+    /// Returns the sets whose results the members keep and check. For any other set, no honest member
+    /// would contradict a result that liars have made up.
+    pub fn reported_sets(&self, group: &Document) -> Result<Vec<PackageSet>> {
+        let mut sets = self.known_sets()?;
+        sets.truncate(1 + RECENT_SETS);
+        sets.retain(|set| group.terms().packages.iter().all(|listed| listed.nar != set.nar));
+        Ok([group.terms().packages.clone(), sets].concat())
     }
 }
 
 impl<'c> DeliveredSets<'c> {
-    pub(crate) fn new(call: &'c Call) -> Result<Self> {
-        let group = call.machine.group_file().read()?;
+    fn new(client: &'c GroupClient, store: Option<Arc<Store>>) -> Result<Self> {
+        let group = client.files.membership()?;
         let adopted = group.iter().flat_map(|group| group.chain.versions()).map(Summary::from);
         Ok(Self {
-            call,
+            client,
+            store,
             adopted: adopted.collect(),
             previous: None,
             until: attest::now(),
@@ -70,12 +92,12 @@ impl<'c> DeliveredSets<'c> {
             downloads_left: versions::DOWNLOADS_MAX,
             history: Vec::new(),
             sources: None,
-            temporary_node: None,
+            connection: None,
         })
     }
 
     /// Returns the next set. Asks the mirrors and the nodes only if the store knows no further one.
-    pub(crate) fn next_set(&mut self) -> Result<Option<PackageSet>> {
+    pub fn next_set(&mut self) -> Result<Option<PackageSet>> {
         loop {
             while let Some(set) = self.pending.pop() {
                 if self.seen.insert(set.nar) {
@@ -90,14 +112,14 @@ impl<'c> DeliveredSets<'c> {
 
     /// Returns `true` if the admins have skipped or shortened the delay of a set from
     /// [`Self::next_set`], or if the versions that would tell are unavailable.
-    pub(super) fn was_hurried(&mut self, nar: NarHash) -> Result<bool> {
+    pub fn was_hurried(&mut self, nar: NarHash) -> Result<bool> {
         while self.history.last().is_some_and(|sets| sets.iter().any(|set| set.nar == nar)) {
             if !self.read_version()? {
                 return Ok(true);
             }
         }
 
-        Ok(self.history.windows(2).any(|pair| lag::is_hurried(nar, &pair[1], &pair[0])))
+        Ok(self.history.windows(2).any(|pair| is_hurried(nar, &pair[1], &pair[0])))
     }
 
     /// Returns `false` if no further version is available.
@@ -121,15 +143,16 @@ impl<'c> DeliveredSets<'c> {
     }
 
     /// Returns `true` if all versions have been read, down to the first.
-    pub(crate) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.adopted.is_empty() && self.previous.is_none()
     }
 
     fn earlier_version(&mut self, version: Acknowledgement) -> Result<Option<Summary>> {
-        let cache = self.call.machine.cache();
+        let cache = &self.client.cache;
         let key = format!("sets of {}", version.id);
         // A damaged cache entry is a miss.
         let cached = cache.get(key.as_bytes()).and_then(|json| serde_json::from_slice(&json).ok());
+        let Some(store) = &self.store else { return Ok(cached) };
         if cached.is_some() || self.downloads_left == 0 {
             return Ok(cached);
         }
@@ -138,9 +161,8 @@ impl<'c> DeliveredSets<'c> {
         let sources = match &mut self.sources {
             Some(sources) => sources,
             none => {
-                self.temporary_node =
-                    self.call.for_results().node(&self.call.machine.store()?, Reach::Peers)?.1;
-                none.insert(Sources::new(self.call)?)
+                self.connection = Some(self.client.connect_for_downloads(store)?);
+                none.insert(Sources::new(self.client)?)
             }
         };
 
@@ -150,5 +172,44 @@ impl<'c> DeliveredSets<'c> {
             cache.put(key.as_bytes(), serde_json::json!(summary).to_string().as_bytes());
         }
         Ok(summary)
+    }
+}
+
+/// Returns `true` if a version with the sets `after` hurries the set `nar`. The version before it has
+/// the sets `before`.
+pub fn is_hurried(nar: NarHash, before: &[PackageSet], after: &[PackageSet]) -> bool {
+    let announced = before.iter().rfind(|set| set.nar == nar).map(|set| set.from);
+    match after {
+        [first, ..] if first.nar == nar => announced != Some(first.from),
+        [_, waiting] if waiting.nar == nar => announced > Some(waiting.from),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn set_is_hurried_unless_it_waits_as_announced() {
+        let set = |name, from| PackageSet {
+            nar: NarHash::from_bytes([name; 32]),
+            size: 1,
+            from,
+            attributes: Vec::new(),
+        };
+        let old = || set(0, 0);
+        for (event, before, after, expected) in [
+            ("announced", vec![old()], vec![old(), set(1, 9)], false),
+            ("postponed", vec![old(), set(1, 9)], vec![old(), set(1, 20)], false),
+            ("come due", vec![old(), set(1, 9)], vec![set(1, 9)], false),
+            ("followed", vec![set(1, 9)], vec![set(1, 9), set(2, 20)], false),
+            ("replaced", vec![set(1, 9)], vec![set(2, 20)], false),
+            ("delivered at once", vec![old()], vec![set(1, 9)], true),
+            ("brought forward", vec![old(), set(1, 9)], vec![old(), set(1, 5)], true),
+            ("declared urgent", vec![set(1, 9)], vec![set(1, 12)], true),
+        ] {
+            assert_eq!(is_hurried(set(1, 0).nar, &before, &after), expected, "{event}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Downloads versions of the store's group by their hashes, so their sources need no trust.
+//! Adopts later versions of the group, and downloads earlier ones by their hashes.
 
 use std::collections::BTreeSet;
 
@@ -7,20 +7,19 @@ use mirror::{Address, Link, Problem};
 use tracing::debug;
 use trust::group::{Acknowledgement, Chain, Document};
 
-use super::membership::parse_mirror;
-use crate::machine::{Call, Error, MemberError, Result};
+use crate::{Error, Event, GroupClient, Result, files::parse_mirror};
 
 /// Maximum number of versions that one search downloads.
-pub(super) const DOWNLOADS_MAX: usize = 1000;
+pub(crate) const DOWNLOADS_MAX: usize = 1000;
 
 /// Returns the number and the hash of the version before this one.
-pub(super) fn previous(version: &Document) -> Option<Acknowledgement> {
+pub(crate) fn previous(version: &Document) -> Option<Acknowledgement> {
     let terms = version.terms();
     terms.previous.map(|id| Acknowledgement { number: terms.number - 1, id })
 }
 
 /// Parses the files that peers have sent. Any peer can send one, so a malformed file is skipped.
-pub(super) fn parse_offers(files: &[String]) -> impl Iterator<Item = Document> {
+pub(crate) fn parse_offers(files: &[String]) -> impl Iterator<Item = Document> {
     files.iter().filter_map(|file| {
         let offer = Document::parse(file.as_bytes()).ok();
         if offer.is_none() {
@@ -30,16 +29,16 @@ pub(super) fn parse_offers(files: &[String]) -> impl Iterator<Item = Document> {
     })
 }
 
-/// The mirrors of the call's last round of requests, and the peers of its node.
-pub(super) struct Sources<'c> {
-    call: &'c Call,
+/// The mirrors of the last refresh, and the peers of the client's node.
+pub(crate) struct Sources<'c> {
+    client: &'c GroupClient,
     /// The mirror that has answered last comes first.
     mirrors: Vec<Address>,
 }
 
 impl<'c> Sources<'c> {
-    pub(super) fn new(call: &'c Call) -> Result<Self> {
-        let group = call.machine.group_file().read()?;
+    pub(crate) fn new(client: &'c GroupClient) -> Result<Self> {
+        let group = client.files.membership()?;
         let urls = group
             .iter()
             .flat_map(|group| group.address.iter().chain(&group.chain.current().terms().mirrors));
@@ -48,21 +47,21 @@ impl<'c> Sources<'c> {
         );
 
         // A mirror that is down is left out, or each version would wait for its timeout.
-        let faults = call.last_contact().and_then(|contact| contact.faults());
+        let faults = client.state.last().and_then(|last| last.faults());
         for fault in faults.iter().flatten() {
             if let Problem::Silent(_) = fault.problem {
                 mirrors.retain(|mirror| *mirror != fault.mirror);
             }
         }
-        Ok(Self { call, mirrors })
+        Ok(Self { client, mirrors })
     }
 
     /// Returns `None` if no source supplies the version.
-    pub(super) fn get(&mut self, version: Acknowledgement) -> Result<Option<Document>> {
+    pub(crate) fn get(&mut self, version: Acknowledgement) -> Result<Option<Document>> {
         for (index, address) in self.mirrors.clone().into_iter().enumerate() {
-            let Some(client) = self.call.mirrors() else { break };
+            let Some(mirrors) = self.client.mirrors()? else { break };
             let link = Link { address, version };
-            if let Ok(document) = self.call.block_on_thread(move || client.pinned(&link))? {
+            if let Ok(document) = self.client.block_on_thread(move || mirrors.pinned(&link))? {
                 self.mirrors.swap(0, index);
                 return Ok(Some(document));
             }
@@ -70,12 +69,12 @@ impl<'c> Sources<'c> {
             debug!(version.number, "a mirror has not supplied a version");
         }
 
-        if self.call.is_offline() {
+        if self.client.settings.offline {
             return Ok(None);
         }
 
         let files =
-            self.call.block_on(self.call.machine.handle().versions(version.number, None))?;
+            self.client.block_on(self.client.peers.handle().versions(version.number, None))?;
         let offers = parse_offers(&files);
 
         // The hash does not cover the signatures, so a peer can leave some out. The most complete
@@ -87,11 +86,30 @@ impl<'c> Sources<'c> {
     }
 }
 
-impl Call {
+impl GroupClient {
+    /// Stores new versions. `Chain::adopt` checks their signatures again, because another command
+    /// may have been faster, or have left the group.
+    pub(super) fn adopt(&self, chain: &Chain) -> Result<()> {
+        self.files.group_file().change(|stored| {
+            let mut stored: Membership = stored.ok_or(Error::NoGroup)?;
+            let old = stored.chain.current().clone();
+            Agreement::keep(&self.files.directory, &stored.chain)?;
+
+            for version in chain.versions() {
+                stored.chain.adopt(version.clone(), attest::now())?;
+            }
+
+            stored.forget_removed_address();
+            self.mark_privacy(&stored, None)?;
+            self.notify(Event::GroupChanged { old: &old, new: stored.chain.current() });
+            Ok::<_, Error>(stored)
+        })
+    }
+
     /// Gets the versions from before the store has joined, with which its node can bring any user
     /// up to date. Returns `false` if some are still missing.
-    pub(super) fn complete_history(&self) -> Result<bool> {
-        let Some(group) = self.machine.group_file().read()? else { return Ok(true) };
+    pub fn complete_history(&self) -> Result<bool> {
+        let Some(group) = self.files.membership()? else { return Ok(true) };
         let mut sources = Sources::new(self)?;
         let mut oldest = group.chain.versions()[0].clone();
         let mut later = Vec::new();
@@ -109,9 +127,9 @@ impl Call {
             return Ok(is_complete);
         }
 
-        self.machine.group_file().change(|stored| {
-            let stored = stored.ok_or(MemberError::NoGroup)?;
-            Agreement::keep(self.machine.home(), &stored.chain)?;
+        self.files.group_file().change(|stored| {
+            let stored = stored.ok_or(Error::NoGroup)?;
+            Agreement::keep(&self.files.directory, &stored.chain)?;
 
             let rest = later.into_iter().rev().chain(stored.chain.versions().iter().cloned());
             Ok::<_, Error>(Membership {

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use attest::{
     agreement::Agreement,
     briefing::{Briefing, Tail},
+    group::Membership,
     judgement::Excerpts,
 };
 use mirror::LightFeeds;
@@ -19,13 +20,12 @@ use store::Store;
 use tracing::warn;
 use trust::ledger::ActionClaim;
 
-use super::shelf::Shelf;
-use crate::machine::{Call, Event, Result};
+use crate::{Event, GroupClient, Result};
 
 /// The extent to which a machine knows the feeds that its sources have announced.
 pub(crate) enum Coverage {
     WholeFeeds,
-    Briefings,
+    Checkpoints,
     /// A briefing names a key whose feed has not been requested yet.
     NewSuccessor,
     /// A feed has no usable report, so its old entries are needed.
@@ -80,39 +80,13 @@ impl Excerpts for Briefed {
     }
 }
 
-impl Call {
-    /// Returns a call that skips old votes if the members' reports can replace them. It shares its
-    /// sources with this call, which asks them again when it needs those votes.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn for_results(&self) -> Self {
-        self.with(|request| request.is_for_results = true)
-    }
-
-    /// Returns `true` if this call skips old votes.
-    pub(crate) fn is_brief(&self) -> Result<bool> {
-        Ok(self.request.is_for_results && self.relies_on_results()?)
-    }
-
-    /// Returns `true` if this machine may take a package of its group from the members' entries.
-    pub(crate) fn relies_on_results(&self) -> Result<bool> {
-        let Some(group) = self.machine.group()?.filter(|group| group.has_results()) else {
-            return Ok(false);
-        };
-        if self.request.author.is_some() || self.machine.whole_config()?.full_graph {
-            return Ok(false);
-        }
-
-        // Other builders sign no reports, and their dissent counts too. A member has all votes anyway.
-        let own = self.machine.roster().read()?;
-        let has_outsider = own.iter().any(|(_, builder)| group.member(&[builder.key]).is_none());
-        Ok(!has_outsider && group.member(&self.machine.keys().attesters()?).is_none())
-    }
-
+impl GroupClient {
     /// Returns the briefings of some keys and their successors, unless the store has all their entries.
-    pub(super) fn briefings(&self, store: &Store, keys: Vec<AttesterKey>) -> Result<Vec<Briefing>> {
+    pub(crate) fn briefings(&self, store: &Store, keys: Vec<AttesterKey>) -> Result<Vec<Briefing>> {
         let mut ahead = Vec::new();
-        for briefing in Briefing::load_all(store.home(), keys, |key| stored_successor(store, key)) {
+        for briefing in
+            Briefing::load_all(&self.files.directory, keys, |key| stored_successor(store, key))
+        {
             let key = briefing.head().attester();
             if briefing.head().len() > store.head(&key)?.len() && is_sound(store, &key)? {
                 ahead.push(briefing);
@@ -122,15 +96,20 @@ impl Call {
     }
 
     /// Returns all that this machine knows of feeds beyond the store, or `None` without a group or a link.
-    pub(crate) fn excerpts(&self, store: &Store, gaps: Gaps) -> Result<Option<Arc<dyn Excerpts>>> {
-        let Some(mut light) = self.light_feeds(store)? else { return Ok(None) };
-        let Some(group) = self.machine.group_file().read()? else { return Ok(Some(light)) };
+    pub(crate) fn excerpts(
+        &self,
+        group: Option<&Membership>,
+        store: &Store,
+        gaps: Gaps,
+    ) -> Result<Option<Arc<dyn Excerpts>>> {
+        let Some(mut light) = self.light_feeds_in(group, store)? else { return Ok(None) };
+        let Some(group) = group else { return Ok(Some(light)) };
         if gaps == Gaps::Reported {
             // The reports tell of any dissent in the blocks that this machine lacks.
-            light = self.unattended().load_light_feeds(store, None)?;
+            light = self.muted().load_light_feeds(store, None)?;
         }
 
-        let roster = self.attesters()?;
+        let roster = self.roster_in(Some(group))?;
         let mut briefings =
             self.briefings(store, roster.iter().map(|(_, voter)| voter.key).collect())?;
         let indexed = Vec::from_iter(light.feeds().into_iter().map(|(head, _)| head));
@@ -141,28 +120,29 @@ impl Call {
         let doubted = briefings.iter().map(|briefing| briefing.head().attester()).collect();
 
         // A former member may have approved its own removal.
-        let former = Agreement::read(store.home(), &group.chain)?.awaited_members(&group.chain);
+        let former =
+            Agreement::read(&self.files.directory, &group.chain)?.awaited_members(&group.chain);
         briefings.extend(self.briefings(store, former.into_iter().collect())?);
 
-        let frontend = self.machine.frontend.clone();
+        let observer = self.observer.clone();
         let on_missing = Box::new(move |key: &AttesterKey| {
-            frontend.notify(Event::VotesUnavailable { key, name: roster.name_of(key) });
+            observer.notify(Event::VotesUnavailable { key, name: roster.name_of(key) });
         });
         Ok(Some(Arc::new(Briefed { light, briefings, doubted, on_missing, gaps })))
     }
 
     /// Saves the longest valid one of each feed's tails, with its report.
-    pub(crate) fn keep_briefings(&self, store: &Arc<Store>, tails: &[Tail]) -> Result<Coverage> {
-        let shelf = Shelf::new(self, store);
+    pub(crate) fn keep_checkpoints(&self, store: &Arc<Store>, tails: &[Tail]) -> Result<Coverage> {
         let mut verified = Vec::from_iter(tails.iter().filter_map(Tail::verify));
         verified.sort_by_key(|tail| std::cmp::Reverse(tail.head().len()));
         // Requesting all reports together takes only one round trip.
-        shelf.load(&Vec::from_iter(BTreeSet::from_iter(verified.iter().map(|tail| tail.page()))));
+        self.pages(store)
+            .load(&Vec::from_iter(BTreeSet::from_iter(verified.iter().map(|tail| tail.page()))));
 
         let mut has_new_successor = false;
         for tail in verified {
             let key = tail.head().attester();
-            let known = Briefing::load(store.home(), &key);
+            let known = Briefing::load(&self.files.directory, &key);
             if let Some(fork) = known.as_ref().and_then(|known| tail.contradiction(&known.tail)) {
                 store.ingest([Evidence::Equivocation(fork)])?;
             }
@@ -170,9 +150,9 @@ impl Call {
                 continue;
             }
 
-            let page = Shelf::new(&self.offline(), store).load(&[tail.page()]).pop().flatten();
+            let page = self.offline().pages(store).load(&[tail.page()]).pop().flatten();
             if let Some(briefing) = page.and_then(|archive| tail.complete(&archive)) {
-                briefing.save(store.home())?;
+                briefing.save(&self.files.directory)?;
                 if briefing.successor().is_some() {
                     has_new_successor = true;
                 }
@@ -187,12 +167,12 @@ impl Call {
             if store.head(key)?.len() >= *len {
                 continue;
             }
-            let briefed =
-                Briefing::load(store.home(), key).map_or(0, |briefing| briefing.head().len());
+            let briefed = Briefing::load(&self.files.directory, key)
+                .map_or(0, |briefing| briefing.head().len());
             if briefed < *len || !is_sound(store, key)? {
                 return Ok(Coverage::Insufficient);
             }
-            coverage = Coverage::Briefings;
+            coverage = Coverage::Checkpoints;
         }
         Ok(coverage)
     }

@@ -11,35 +11,30 @@ use store::{
 use tracing::debug;
 use trust::results::page::{self, NewPages};
 
-use crate::{
-    machine::{Call, LocalNode, Reach, Result},
-    supplier::Suppliers,
-};
+use crate::{Connection, GroupClient, Result};
 
-/// The pages that a call can get. An offline call has only those on this machine.
-pub(crate) struct Shelf {
-    call: Call,
-    pub(crate) store: Arc<Store>,
-    sources: OnceCell<Sources>,
-}
-
-struct Sources {
-    suppliers: Suppliers,
-    _temporary_node: Option<LocalNode>,
+/// The pages that a client can get. An offline client has only those on this machine.
+pub struct PageStore {
+    client: GroupClient,
+    pub store: Arc<Store>,
+    /// Keeps a temporary node running from the first download on.
+    connection: OnceCell<Connection>,
 }
 
 fn cache_key(nar: &NarHash) -> String {
     format!("page {nar}")
 }
 
-impl Shelf {
-    pub(crate) fn new(call: &Call, store: &Arc<Store>) -> Self {
-        Self { call: call.clone(), store: store.clone(), sources: OnceCell::new() }
+impl GroupClient {
+    pub fn pages(&self, store: &Arc<Store>) -> PageStore {
+        PageStore { client: self.clone(), store: store.clone(), connection: OnceCell::new() }
     }
+}
 
+impl PageStore {
     /// Returns pages of tables and reports. The cache has a second copy of each, because the group could
     /// not even list its packages after all stores had lost one.
-    pub(crate) fn load(&self, pages: &[Output]) -> Vec<Option<Vec<u8>>> {
+    pub fn load(&self, pages: &[Output]) -> Vec<Option<Vec<u8>>> {
         let cached = Vec::from_iter(pages.iter().map(|page| self.restore_from_cache(page)));
 
         let uncached = pages.iter().zip(&cached).filter(|(_, cached)| cached.is_none());
@@ -54,7 +49,7 @@ impl Shelf {
 
     /// Returns a cached page, and adds it to the store if the store has lost it.
     fn restore_from_cache(&self, page: &Output) -> Option<Vec<u8>> {
-        let archive = self.call.machine.cache().get(cache_key(&page.nar).as_bytes())?;
+        let archive = self.client.cache.get(cache_key(&page.nar).as_bytes())?;
         if archive.len() as u64 != page.size {
             return None;
         }
@@ -70,19 +65,19 @@ impl Shelf {
     /// Returns a stored page, and puts a second copy into the cache.
     fn copy_to_cache(&self, page: &Output) -> Option<Vec<u8>> {
         let archive = self.stored(page)?;
-        self.call.machine.cache().put(cache_key(&page.nar).as_bytes(), &archive);
+        self.client.cache.put(cache_key(&page.nar).as_bytes(), &archive);
         self.mark(&page.nar);
         Some(archive)
     }
 
-    /// Like [`Shelf::load`], for one page with a known type.
-    pub(crate) fn read<T: DeserializeOwned>(&self, page: Output) -> Option<T> {
+    /// Like [`PageStore::load`], for one page with a known type.
+    pub fn read<T: DeserializeOwned>(&self, page: Output) -> Option<T> {
         page::read(&|pages| self.load(pages), page)
     }
 
     /// Returns the page with the details of an entry. Such a page is not cached, because a member
     /// can make it again from its votes.
-    pub(crate) fn load_details(&self, page: Output) -> Option<Vec<u8>> {
+    pub fn load_details(&self, page: Output) -> Option<Vec<u8>> {
         self.download([page]);
         let archive = self.stored(&page)?;
         self.mark(&page.nar);
@@ -90,7 +85,7 @@ impl Shelf {
     }
 
     /// Stores and shares new pages.
-    pub(crate) fn keep(&self, new: &NewPages) -> Result<()> {
+    pub fn keep(&self, new: &NewPages) -> Result<()> {
         for archive in new.0.values() {
             self.add(archive)?;
         }
@@ -148,28 +143,25 @@ impl Shelf {
                 missing.insert(page.nar, page.size);
             }
         }
-        if missing.is_empty() || self.call.is_offline() {
+        if missing.is_empty() || self.client.settings.offline {
             return;
         }
 
-        let downloaded = self
-            .suppliers()
-            .and_then(|suppliers| self.call.block_on(suppliers.download(&missing, |_, _| {})));
+        let downloaded = self.connection().and_then(|connection| {
+            let suppliers = self.client.suppliers(&self.store, connection.node.as_ref())?;
+            self.client.block_on(suppliers.download(&missing, |_, _| {}))
+        });
         if !matches!(downloaded, Ok(Ok(()))) {
             debug!(?downloaded, "cannot download all pages");
         }
     }
 
-    /// Connects to the sources, unless that has been done.
-    pub(crate) fn suppliers(&self) -> Result<&Suppliers> {
-        if let Some(sources) = self.sources.get() {
-            return Ok(&sources.suppliers);
+    fn connection(&self) -> Result<&Connection> {
+        if let Some(connection) = self.connection.get() {
+            return Ok(connection);
         }
-        let (node, temporary_node) = self.call.for_results().node(&self.store, Reach::Peers)?;
-        let suppliers = self.call.suppliers(&self.store, node.as_ref())?;
-        Ok(&self
-            .sources
-            .get_or_init(|| Sources { suppliers, _temporary_node: temporary_node })
-            .suppliers)
+
+        let connection = self.client.connect_for_downloads(&self.store)?;
+        Ok(self.connection.get_or_init(|| connection))
     }
 }

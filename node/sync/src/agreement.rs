@@ -11,7 +11,7 @@ use trust::{
     roster::Roster,
 };
 
-use crate::machine::{Call, Machine, MemberError, Result};
+use crate::{Error, GroupClient, GroupFiles, Result};
 
 /// A change of the members or the policy that is not agreed yet.
 pub struct OpenChange {
@@ -21,18 +21,17 @@ pub struct OpenChange {
     pub needs_own_approval: bool,
 }
 
-#[doc(hidden)]
-impl Machine {
+impl GroupFiles {
     /// Returns `None` if the store's group has the agreed rule, or if there is no group.
     pub fn open_change(&self) -> Result<Option<OpenChange>> {
-        let Some(current) = self.group()? else { return Ok(None) };
+        let Some(current) = self.document()? else { return Ok(None) };
         self.change_to(&current)
     }
 
     /// Returns the change that agreeing to a version would mean, if any.
     pub fn change_to(&self, version: &Document) -> Result<Option<OpenChange>> {
-        let Some(group) = self.group_file().read()? else { return Ok(None) };
-        let agreed = Agreement::read(self.home(), &group.chain)?.agreed(&group.chain);
+        let Some(group) = self.membership()? else { return Ok(None) };
+        let agreed = Agreement::read(&self.directory, &group.chain)?.agreed(&group.chain);
         if version.terms().number <= agreed.terms().number || version.has_same_rule(agreed) {
             return Ok(None);
         }
@@ -46,12 +45,12 @@ impl Machine {
 
     /// Agrees to a version that the store has. A member's node, or its next push, publishes that.
     pub fn agree(&self, version: &Document) -> Result<()> {
-        let group = self.group_file().read()?.ok_or(MemberError::NoGroup)?;
-        Ok(Agreement::choose(self.home(), &group.chain, version)?)
+        let group = self.membership()?.ok_or(Error::NoGroup)?;
+        Ok(Agreement::choose(&self.directory, &group.chain, version)?)
     }
 }
 
-impl Call {
+impl GroupClient {
     /// Adds the agreed rule to `trust`, whose policy was compiled from `policy`.
     pub(crate) fn hold_to_agreed_rule(
         &self,
@@ -59,10 +58,10 @@ impl Call {
         chain: &Chain,
         policy: Option<&Value>,
     ) -> Result<TrustState> {
-        if self.request.is_for_others {
+        if self.terms.is_for_others {
             return Ok(trust);
         }
-        let Some(agreed) = Agreement::read(self.machine.home(), chain)?.outdated(chain) else {
+        let Some(agreed) = Agreement::read(&self.files.directory, chain)?.outdated(chain) else {
             return Ok(trust);
         };
 
@@ -91,12 +90,12 @@ impl Call {
     /// Returns the user's roster with the members of `agreed`. They expire with `current`, so
     /// renewing the group renews them too.
     fn agreed_roster(&self, agreed: &Document, current: &Document) -> Result<Roster> {
-        let own = self.machine.keys().attesters()?;
+        let own = self.files.keys().attesters()?;
         let expires = current.terms().expires;
 
         // The user may have given a former member's name to another builder.
         let mut roster = agreed
-            .extend_until(&self.machine.roster().read()?, &own, expires)
+            .extend_until(&self.files.roster_file().read()?, &own, expires)
             .or_else(|_| agreed.extend_until(&Roster::default(), &own, expires))?;
         self.add_author(&mut roster)?;
         Ok(roster)
@@ -104,17 +103,17 @@ impl Call {
 
     /// Moves the agreed rule on, as far as the approvals in `trust` allow. Returns `true` if it
     /// moved.
-    pub(super) fn advance_agreement(&self, trust: &TrustState, chain: &Chain) -> Result<bool> {
-        let home = self.machine.home();
-        let agreed = Agreement::read(home, chain)?.agreed(chain);
+    pub(crate) fn advance_agreement(&self, trust: &TrustState, chain: &Chain) -> Result<bool> {
+        let directory = &self.files.directory;
+        let agreed = Agreement::read(directory, chain)?.agreed(chain);
         if agreed.id() == chain.current().id() {
             return Ok(false);
         }
 
-        let last = trust.last_agreed(chain, agreed, self.machine.cache())?;
+        let last = trust.last_agreed(chain, agreed, &self.cache)?;
         let has_moved = last.id() != agreed.id();
         if has_moved {
-            Agreement::advance(home, chain, last)?;
+            Agreement::advance(directory, chain, last)?;
         }
         Ok(has_moved)
     }

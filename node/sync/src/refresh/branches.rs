@@ -9,24 +9,22 @@ use attest::{agreement::Agreement, group::Membership};
 use store::Store;
 use trust::group::{Chain, Document, GroupError};
 
-use super::{
-    rival_versions,
-    versions::{self, Sources},
-};
-use crate::machine::{Call, Error, Event, Machine, MemberError, Result};
+use super::versions::{self, Sources};
+use crate::{Error, Event, GroupClient, Result};
 
-impl Call {
+impl GroupClient {
     /// Looks for other branches. Returns `true` if a split has ended, or if the store's chain has
     /// changed.
     pub(super) fn compare_branches(&self, store: &Arc<Store>, own: &Chain) -> Result<bool> {
-        let machine = &self.machine;
-        let trust = self.onlooker(own.current()).judgement(store, None)?;
-        let split = rival_versions::find(machine)?;
-        let dismissed = rival_versions::dismissed(machine)?;
+        let mut for_group = self.muted().with_policy(None);
+        for_group.terms.is_for_others = true;
+        let trust = for_group.trust_state(store, &[])?;
+        let split = self.files.split()?;
+        let dismissed = self.files.dismissed_branches()?;
         let mut sources = Sources::new(self)?;
 
         let mut tips = Vec::new();
-        for version in trust.unknown_versions(own, machine.cache())? {
+        for version in trust.unknown_versions(own, &self.cache)? {
             tips.extend(sources.get(version)?);
         }
         // A key that has equivocated after a restore can no longer say which branch it follows.
@@ -42,7 +40,7 @@ impl Call {
 
         for tip in tips {
             let Some(branch) = self.trace(own, tip)? else {
-                if machine.group_file().read()?.is_some_and(|group| group.chain != *own) {
+                if self.files.membership()?.is_some_and(|group| group.chain != *own) {
                     return Ok(true);
                 }
                 continue;
@@ -52,7 +50,7 @@ impl Call {
                 .iter()
                 .flatten()
                 .all(|known| contains(&branch, known) || branch.outranks(known));
-            if ends_split && machine.switch_branch(own, &branch)? {
+            if ends_split && self.switch_branch(own, &branch)? {
                 return Ok(true);
             }
 
@@ -62,10 +60,7 @@ impl Call {
             // A retired admin's key and one member must not be able to stop a working group.
             let matters = own.has_admin_on(&branch) || !trust.policy().has_quorum(trust.voters());
             if split.is_none() && !has_ended && matters {
-                rival_versions::remember(
-                    machine,
-                    [own.current().clone(), branch.current().clone()],
-                )?;
+                self.files.remember_split([own.current().clone(), branch.current().clone()])?;
                 return Ok(false);
             }
         }
@@ -75,7 +70,7 @@ impl Call {
     /// Returns the unverified versions that peers have with the number after that of `own`.
     fn offers_for_next(&self, own: &Document) -> Result<Vec<Document>> {
         let number = own.terms().number + 1;
-        let files = self.block_on(self.machine.handle().versions(number, None))?;
+        let files = self.block_on(self.peers.handle().versions(number, None))?;
         Ok(versions::parse_offers(&files)
             .filter(|offer| offer.first() == own.first() && offer.terms().number == number)
             .collect())
@@ -84,7 +79,7 @@ impl Call {
     /// Returns the last version that the sources have on the branch of `version`.
     fn last_successor(&self, version: &Document) -> Result<Document> {
         let mut chain = Chain::new(version.clone(), u64::MAX)?;
-        if let Some(mirrors) = self.mirrors() {
+        if let Some(mirrors) = self.mirrors()? {
             chain = self.block_on_thread(move || {
                 while mirrors.advance(&mut chain)? {}
                 Ok::<_, GroupError>(chain)
@@ -98,7 +93,7 @@ impl Call {
 
     /// Returns the valid chain that leads from a version of `own` to `tip`, if the sources have
     /// one.
-    pub(super) fn trace(&self, own: &Chain, tip: Document) -> Result<Option<Chain>> {
+    pub(crate) fn trace(&self, own: &Chain, tip: Document) -> Result<Option<Chain>> {
         let mut sources = Sources::new(self)?;
         let mut wanted = versions::previous(&tip);
         let mut branch = vec![tip];
@@ -131,32 +126,12 @@ impl Call {
         Ok(None)
     }
 
-    /// Like [`Call::latest_group`], for an admin, whose next version can end a split.
-    pub(super) fn group_to_change(&self) -> Result<Option<Document>> {
-        let fork = match self.latest_group() {
-            Err(fork @ Error::Group(GroupError::Fork(_))) => fork,
-            latest => return latest,
-        };
-
-        let tips = rival_versions::find(&self.machine)?;
-        if let Some(own) = self.machine.group()?
-            && tips.iter().flatten().any(|tip| tip.id() == own.id())
-        {
-            return Ok(Some(own));
-        }
-
-        // A store that has adopted neither branch would only begin a third one.
-        Err(fork)
-    }
-}
-
-impl Machine {
     /// Replaces the store's chain. Returns `false` if that needs the user's consent.
     fn switch_branch(&self, own: &Chain, branch: &Chain) -> Result<bool> {
-        let mut agreed = Agreement::read(self.home(), own)?.agreed(own);
+        let mut agreed = Agreement::read(&self.files.directory, own)?.agreed(own);
         if !contains(branch, own.current()) {
             // Versions that an admin has lost with a disk must not silently undo a later fix.
-            if rival_versions::has_chosen_against(self, own.current(), branch)? {
+            if self.files.has_chosen_against(own.current(), branch)? {
                 return Ok(false);
             }
             let Some(counterpart) = branch.agreed_after_switch(own, agreed) else {
@@ -165,8 +140,8 @@ impl Machine {
             agreed = counterpart;
         }
 
-        self.group_file().change(|stored| {
-            let stored = stored.ok_or(MemberError::NoGroup)?;
+        self.files.group_file().change(|stored| {
+            let stored = stored.ok_or(Error::NoGroup)?;
             // Another command has been faster. The next round compares its chain.
             if stored.chain != *own {
                 return Ok(stored);
@@ -175,8 +150,8 @@ impl Machine {
             let mut switched = Membership { chain: branch.clone(), ..stored };
             switched.forget_removed_address();
             self.mark_privacy(&switched, None)?;
-            Agreement::switch(self.home(), branch, agreed)?;
-            rival_versions::end(self, branch.current().first(), false)?;
+            Agreement::switch(&self.files.directory, branch, agreed)?;
+            self.files.end_split(branch.current().first(), false)?;
             self.notify(Event::GroupChanged { old: own.current(), new: branch.current() });
             Ok::<_, Error>(switched)
         })?;
