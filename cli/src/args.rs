@@ -3,6 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Arg, ArgMatches, Args as _, Command, parser::ValueSource};
+use node::machine::purpose::SetChoice;
 use node::{
     machine::{Allowed, BuildOptions, Project},
     net::Multiaddr,
@@ -98,7 +99,11 @@ impl BuildArgs {
     /// Returns the call for a command that gets programs. A user who builds everything needs no votes,
     /// and therefore no earlier set.
     pub(crate) fn for_programs(&self, call: &node::machine::Call) -> node::machine::Call {
-        call.with_earlier_sets(!self.no_substitute)
+        call.with_set_choice(if self.no_substitute {
+            SetChoice::Current
+        } else {
+            SetChoice::Installing
+        })
     }
 
     pub(crate) fn options(&self) -> BuildOptions {

@@ -3,6 +3,7 @@
 pub(crate) mod call_request;
 mod migration;
 pub(crate) mod notices;
+pub(crate) mod origins;
 mod refreshing;
 mod wrappers;
 

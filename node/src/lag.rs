@@ -1,5 +1,5 @@
 //! Decides whether a user gets an earlier version of a package whose current one is not accepted
-//! (SPEC §24.7). `machine/group/last_accepted.rs` collects the facts.
+//! (SPEC §24.7). `machine/project/last_accepted.rs` collects the facts.
 
 use protocol::name::Name;
 use trust::verdict::Verdict;
@@ -19,6 +19,8 @@ pub struct Lag {
 
 /// The reason why a package is not accepted.
 pub enum Hindrance {
+    /// Too few members have signed a result. Only the full graph would show which step they lack.
+    Results,
     /// A step lacks votes, or is disputed.
     Votes { step: String, verdict: Box<Verdict> },
     /// These members, who are a quorum, have signed that a step fails.
@@ -46,7 +48,7 @@ pub(crate) enum Decision {
 impl Lag {
     /// Returns `true` if a local build of the current version would fail too.
     pub fn is_broken(&self) -> bool {
-        !matches!(self.hindrance, Hindrance::Votes { .. })
+        matches!(self.hindrance, Hindrance::Failure(_) | Hindrance::Evaluation(_))
     }
 }
 

@@ -40,6 +40,8 @@ mod frontend;
 #[doc(hidden)]
 pub mod notice;
 #[doc(hidden)]
+pub mod origin;
+#[doc(hidden)]
 pub mod package_name;
 #[doc(hidden)]
 pub mod prebuilt;
@@ -60,6 +62,8 @@ use local::{builtin::Files, cache::Cache};
 use protocol::id::NarHash;
 use tokio::time::Instant;
 
+#[doc(hidden)]
+pub use self::origin::PackageOrigin;
 pub use self::{
     build::{
         building::BuildOptions,

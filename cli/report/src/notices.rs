@@ -210,6 +210,20 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         }
         Notice::Behind(lag) if lag.urgency.is_some() => risk(behind(lag)),
         Notice::Behind(lag) => warning(behind(lag)),
+        Notice::EarlierByConsent(lag) => {
+            let version =
+                lag.version.as_ref().map(|version| format!(" {version}")).unwrap_or_default();
+            warning(format!(
+                "the current version of `{}` is not accepted yet; `assize install` builds it, or takes the earlier version{version} with your consent",
+                lag.attribute
+            ))
+        }
+        Notice::AwaitsResults(package) => note(format!(
+            "the members have not built `{package}` in the current set yet; it has the same version, but its build may still change"
+        )),
+        Notice::ReportUndelivered => warning(
+            "no node of the group has fetched this member's signed results, so users may need the full graph; run `assize node start`, or `assize group build` again",
+        ),
         Notice::UselessDelay => {
             warning("the delay has no effect, because no new package set is waiting")
         }
@@ -268,6 +282,7 @@ pub fn build_reason(reason: &BuildReason) -> String {
 pub fn behind(Lag { attribute, version, hindrance, urgency }: &Lag) -> String {
     let version = version.as_ref().map(|version| format!(" {version}")).unwrap_or_default();
     let reason = match hindrance {
+        Hindrance::Results => "too few members have signed a result for it".into(),
         Hindrance::Votes { step, verdict } => format!("`{step}` is {verdict}"),
         Hindrance::Failure(members) => {
             format!("its build has failed for {}", output::list(members))

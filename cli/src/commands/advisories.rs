@@ -8,6 +8,7 @@ use std::{
 };
 
 use node::machine::inspect::advisories::{self, Checked, Finding, Request};
+use node::machine::purpose::SetChoice;
 use protocol::plain::escape_line;
 use report::{
     exit::{CliError, Code},
@@ -84,7 +85,8 @@ impl Advisories {
             all: self.all,
             is_strict: self.strict,
         };
-        let report = advisories::check(&context.call(), &request)?;
+        let call = context.call().with_set_choice(SetChoice::Describing);
+        let report = advisories::check(&call, &request)?;
         if context.json {
             output::json("advisories", &report)?;
         } else {

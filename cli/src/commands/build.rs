@@ -5,7 +5,7 @@ use std::{path::Path, process::ExitCode, sync::Arc};
 use node::{
     eval::{Evaluation, Mode},
     machine::{
-        BuildOptions, RequestedOutput,
+        BuildOptions, PackageOrigin, RequestedOutput,
         build::{
             editor,
             shell::{self, Moment},
@@ -94,8 +94,8 @@ impl Build {
             return self.open_shell(context, attributes, moment);
         }
         let mode = if self.all { Mode::All } else { Mode::Build };
-        let (root, evaluation) =
-            context.call().evaluate_all(&self.project.get(), attributes, mode)?;
+        let (origin, evaluation) =
+            context.call().evaluate_names(&self.project.get(), attributes, mode)?;
         if self.editor {
             return self.write_editor_files(context, &evaluation);
         }
@@ -106,12 +106,12 @@ impl Build {
         self.to.check(context)?;
         let store = context.machine.store()?;
 
-        context.call().announce_long_build(&store, &root, &evaluation)?;
+        context.call().announce_long_build(&store, &origin, &evaluation)?;
         if self.dry_run {
             self.print_plan(context, &store, &evaluation)?;
             return Ok(ExitCode::SUCCESS);
         }
-        let outputs = self.build(context, &store, &root, &evaluation)?;
+        let outputs = self.build(context, &store, &origin, &evaluation)?;
         self.to.deliver(context, &store, &outputs)?;
         Ok(ExitCode::SUCCESS)
     }
@@ -163,13 +163,13 @@ impl Build {
         &self,
         context: &Context,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         evaluation: &Evaluation,
     ) -> Result<Vec<RequestedOutput>, CliError> {
         let repeat = self.check.or(self.rebuild.then_some(1));
         let options = BuildOptions { repeat, ..self.building.options() };
         let Realised { roots, failed, private, executed, .. } =
-            context.call().build_some(store, root, evaluation, &options)?;
+            context.call().build_some_from(store, origin, evaluation, &options)?;
         let mut outputs = requested_outputs(evaluation, &roots);
         if let Some(failed) = failed.first() {
             if options.keep_going {
@@ -190,7 +190,7 @@ impl Build {
                 break;
             }
         }
-        if options.share || !executed.is_empty() && context.machine.config()?.shares(root) {
+        if options.share || !executed.is_empty() && context.machine.shares(origin)? {
             context.tell_if_not_sent();
         }
         if private > 0 {

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use node::{
     attest::{AttestError, Attester},
     key::{Doubt, KeyFile},
-    machine::{Call, Error, Reach, votes::programs},
+    machine::{Call, Error, votes::programs},
     sync::Depth,
     trails::FaultKind,
 };

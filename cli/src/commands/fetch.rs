@@ -1,12 +1,18 @@
 //! `assize fetch`: downloads outputs that enough trusted builders agree on.
 
-use std::{collections::BTreeMap, process::ExitCode, time::Duration};
+use std::{
+    collections::BTreeMap,
+    process::ExitCode,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use node::{
-    machine::{FetchPlan, FetchRequest, votes::judging::needs_own_vote},
+    machine::{Call, FetchPlan, FetchRequest, votes::judging::needs_own_vote},
     substitute,
     sync::Depth,
 };
+use protocol::plain::escape_line;
 use report::{
     exit::{CliError, Code},
     output::{self, Style},
@@ -16,6 +22,7 @@ use report::{
     verdict::{self, VERDICTS_SHOWN_MAX},
 };
 use serde_json::json;
+use store::Store;
 use trust::verdict::{Outcome, Verdict};
 
 use crate::{
@@ -23,6 +30,11 @@ use crate::{
     build_output::OutputArgs,
     context::Context,
 };
+
+const OUTSIDER_WAITS: &str = "waiting for more votes; members build on their own schedule, because only a member can request a build";
+
+const MEMBER_WAITS: &str =
+    "waiting for more votes, and asking the rebuilders that trust this machine for them";
 
 /// Download outputs that enough trusted builders agree on
 ///
@@ -77,27 +89,9 @@ impl Fetch {
 
         let store = context.machine.store()?;
         let call = context.call().with_binding_policy(self.policy.is_some());
-        call.refresh_for(&self.project.get(), Depth::Votes)?;
+        let plan = self.plan(context, &call, &store, &attributes, &actions)?;
 
-        let actions = actions
-            .iter()
-            .map(|text| call.find_action(&store, &self.project.get(), text))
-            .collect::<Result<Vec<_>, _>>()?;
-        let policy = self.policy.as_deref().map(read_policy).transpose()?;
-        let wait = Duration::from_secs(self.wait.unwrap_or(0).into());
-        let request = FetchRequest { evaluation: Default::default(), actions, policy, wait };
         let group = context.machine.group()?;
-        let own = context.machine.keys().attesters()?;
-        let is_outsider = group.as_ref().is_some_and(|group| group.member(&own).is_none());
-        let plan = call.plan_fetch_of(&store, &self.project.get(), &attributes, request, |plan| {
-            explain(context, plan);
-            if is_outsider {
-                context.tell("waiting for more votes; members build on their own schedule, because only a member can request a build");
-            } else {
-                context.tell("waiting for more votes, and asking the rebuilders that trust this machine for them");
-            }
-        })?;
-
         let is_alone = group.is_none() && context.machine.roster().read()?.is_empty();
         if is_alone && plan.outputs.is_none() && !context.json && !attributes.is_empty() {
             return Err(CliError::new(Code::Pending, "you trust no builders yet, so there is nothing to fetch")
@@ -120,6 +114,49 @@ impl Fetch {
             self.to.deliver(context, &store, outputs)?;
         }
         Ok(ExitCode::SUCCESS)
+    }
+
+    /// Refreshes the group, and waits for the verdicts as long as the user has asked.
+    fn plan(
+        &self,
+        context: &Context,
+        call: &Call,
+        store: &Arc<Store>,
+        attributes: &[String],
+        actions: &[String],
+    ) -> Result<FetchPlan, CliError> {
+        let project = self.project.get();
+        let policy = self.policy.as_deref().map(read_policy).transpose()?;
+        let needs_graph = policy.is_some() || self.dry_run || !actions.is_empty();
+        call.refresh_for(&project, if needs_graph { Depth::Votes } else { Depth::Reports })?;
+
+        let wait = Duration::from_secs(self.wait.unwrap_or(0).into());
+        let begun = Instant::now();
+        let tell_missing = |missing: &[String]| {
+            let names = output::list(missing.iter().map(|name| escape_line(name)));
+            context.tell(&format!("too few members have built {names} yet"));
+            context.tell(OUTSIDER_WAITS);
+        };
+        if !needs_graph
+            && let Some(plan) =
+                call.plan_signed_fetch(store, &project, attributes, wait, tell_missing)?
+        {
+            return Ok(plan);
+        }
+
+        let actions = actions
+            .iter()
+            .map(|text| call.find_action(store, &project, text))
+            .collect::<Result<Vec<_>, _>>()?;
+        let wait = wait.saturating_sub(begun.elapsed());
+        let request = FetchRequest { evaluation: Default::default(), actions, policy, wait };
+        let own = context.machine.keys().attesters()?;
+        let is_outsider =
+            context.machine.group()?.is_some_and(|group| group.member(&own).is_none());
+        Ok(call.plan_fetch_of(store, &project, attributes, request, |plan| {
+            explain(context, plan);
+            context.tell(if is_outsider { OUTSIDER_WAITS } else { MEMBER_WAITS });
+        })?)
     }
 
     fn with_hint(&self, error: CliError, plan: &FetchPlan) -> CliError {

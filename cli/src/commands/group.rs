@@ -48,6 +48,9 @@ pub(crate) enum GroupCommand {
         /// Print only the link, with the secret of a private group
         #[arg(long)]
         link: bool,
+        /// Also list the files that a waiting set changes, which downloads both sets
+        #[arg(long, conflicts_with = "link")]
+        sources: bool,
         /// Run without network access
         #[arg(long)]
         offline: bool,
@@ -80,7 +83,7 @@ impl GroupCommand {
                 let group = context.machine.group()?.ok_or(MemberError::NoGroup)?;
                 output::say(&join::link(context, &group)?.to_string())?;
             }
-            Self::Show { .. } => show(context)?,
+            Self::Show { sources, .. } => show(context, sources)?,
             Self::Leave => {
                 context.call().leave()?;
                 context.tell("left the group; installed programs stay");
@@ -110,7 +113,7 @@ fn warn_of_exposed_admin(
     Ok(())
 }
 
-fn show(context: &Context) -> Result<(), CliError> {
+fn show(context: &Context, wants_sources: bool) -> Result<(), CliError> {
     let store = context.machine.store()?;
     let call = match context.call().refresh_for_listing() {
         Ok(call) => call,
@@ -121,7 +124,7 @@ fn show(context: &Context) -> Result<(), CliError> {
 
     // Unlike an offline call, the command's own knows the faults of the mirrors.
     let mut standing = context.call().standing(&store)?.ok_or(MemberError::NoGroup)?;
-    let waiting = updates::waiting(&call, &standing.document)?;
+    let waiting = updates::waiting(&call, &standing.document, wants_sources || context.json)?;
     let prebuilt = prebuilt::in_set(&call, standing.document.packages(node::attest::now()))?;
 
     if context.json {
@@ -138,7 +141,13 @@ fn show(context: &Context) -> Result<(), CliError> {
         report::group::describe_with(&standing, &call.compiled_policy()?, &link, &builders);
     lines.extend(report::prebuilt::in_set(&prebuilt).into_iter().map(Line::new));
     lines.extend(waiting.iter().flat_map(describe).map(Line::new));
-    Ok(lines.iter().try_for_each(Line::print_data)?)
+    lines.iter().try_for_each(Line::print_data)?;
+
+    if waiting.is_some_and(|update| update.sources.is_none() && update.fault.is_none()) {
+        context
+            .tell(&output::hint("add `--sources` to see the files that the waiting set changes"));
+    }
+    Ok(())
 }
 
 /// Lists the differences between the rival versions of a group that has split.

@@ -4,7 +4,13 @@ use std::process::ExitCode;
 
 use node::{
     bom::bill::Contents,
-    machine::{Entry, Error, Supply, inspect::bills, install::pinning, package_name::PackageName},
+    machine::{
+        Entry, Error, Supply,
+        inspect::{bills, catalogue::Description},
+        install::pinning,
+        package_name::PackageName,
+        purpose::SetChoice,
+    },
 };
 use protocol::plain::escape_line;
 use report::{
@@ -32,14 +38,6 @@ pub(crate) struct Info {
     offline: bool,
 }
 
-/// Everything that the command knows about a package.
-struct Description {
-    entry: Entry,
-    supply: Supply,
-    /// `None` if the components are not known yet.
-    contents: Option<Contents>,
-}
-
 impl Info {
     fn describe(&self, context: &Context) -> Result<Description, CliError> {
         let Self { attribute, project, .. } = self;
@@ -54,9 +52,7 @@ impl Info {
                 PackageName::Link(_) => project.clone(),
                 _ => call.project_for_program(&project, attribute)?,
             };
-            let (entry, supply) = call.describe(&project, attribute)?;
-            let contents = bills::contents(&call, &project, attribute, None);
-            Ok(Description { entry, supply, contents })
+            call.with_set_choice(SetChoice::Describing).describe_name(&project, attribute)
         };
         let program = match pinning::pinned(machine, &project, attribute)? {
             Some(pinned) => pinned,
@@ -73,7 +69,7 @@ impl Info {
         };
         // The package may have changed or vanished since the installation.
         let package = call.describe(&(&program.from).into(), &program.from.attribute);
-        let contents = bills::contents(&call, &project, attribute, Some(program.clone()));
+        let contents = bills::installed_contents(&call, attribute, program.clone());
         let entry = Entry {
             name: attribute.clone(),
             version: program.version.map(|version| version.to_string()),

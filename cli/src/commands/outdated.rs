@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use node::{
-    machine::{Call, Error, group::updates, install::outdated_pins},
+    machine::{Call, Error, group::updates, install::outdated_pins, purpose::SetChoice},
     tools::Tools,
 };
 use protocol::{name::Name, plain::escape_line};
@@ -62,7 +62,7 @@ impl Outdated {
         let (programs, is_complete) = if names_only_pinned_tools {
             (Vec::new(), true)
         } else {
-            call.with_earlier_sets(true).outdated(&names)?
+            call.with_set_choice(SetChoice::Describing).outdated(&names)?
         };
         let mut rows = Vec::from_iter(programs.into_iter().map(|program| Row {
             name: program.name.to_string(),

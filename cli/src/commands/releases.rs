@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf, process::ExitCode};
 
+use node::machine::purpose::SetChoice;
 use node::{
     machine::{Match, MemberError, inspect::catalogue, package_name::PackageName},
     release::Reference,
@@ -40,7 +41,7 @@ pub(crate) struct Search {
 
 impl Search {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let call = context.call().refresh_for_listing()?;
+        let call = context.call().refresh_for_listing()?.with_set_choice(SetChoice::Describing);
         let mut found = call.search(&self.words)?;
         let set = context
             .machine

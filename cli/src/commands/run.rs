@@ -157,20 +157,20 @@ impl Run {
         } else {
             call.refresh_for_program(&self.project.get())?;
             let project = call.project_for_program(&self.project.get(), &self.attribute)?;
+            let origin = call.resolve(&project, Some(&self.attribute), Mode::Build)?;
             let options = self.building.options();
             if let Some(downloaded) =
-                call.download_by_entries(&project, &self.attribute, &options)?
+                call.download_by_entries(&origin, &self.attribute, &options)?
             {
                 check_arguments(&downloaded.root.access, grants)?;
                 store = downloaded.store;
                 downloaded.package
             } else {
-                let (root, evaluation) =
-                    call.evaluate(&project, Some(&self.attribute), Mode::Build)?;
+                let evaluation = call.evaluate_in(&origin, Some(&self.attribute), Mode::Build)?;
                 check_arguments(&single_root(&evaluation, &self.attribute)?.access, grants)?;
                 store = context.machine.store()?;
-                call.announce_builds(&store, [(root.as_path(), &evaluation)], &options)?;
-                call.build_package(&store, &root, &evaluation, &options)?
+                call.announce_builds(&store, [(&origin, &evaluation)], &options)?;
+                call.build_package_from(&store, &origin, &evaluation, &options)?
             }
         };
         let program = call.compile(&package, &store, self.program.as_deref(), limits)?;

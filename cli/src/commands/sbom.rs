@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use node::machine::purpose::SetChoice;
 use node::{
     bom::{cyclonedx, document::Document, spdx},
     machine::inspect::{bills, shipped_files},
@@ -61,7 +62,7 @@ impl Sbom {
         {
             return Err(unclear("no package is named".into()));
         }
-        let call = context.call();
+        let call = context.call().with_set_choice(SetChoice::Describing);
         let found = bills::find(&call, &project, self.attribute.as_deref())?;
         let [subject] = &found[..] else {
             return Err(unclear(format!("there are {} packages", found.len())));

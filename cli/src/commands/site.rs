@@ -126,7 +126,9 @@ impl Site {
         let call = context.call();
         call.refresh_for(&self.project.get(), Depth::Votes)?;
 
-        let (root, evaluation) = call.evaluate_all(&self.project.get(), attributes, Mode::Build)?;
+        let (origin, evaluation) =
+            call.evaluate_names(&self.project.get(), attributes, Mode::Build)?;
+        let root = context.machine.root_of(&origin).unwrap_or_default();
         if evaluation.roots.is_empty() {
             return Err(CliError::new(Code::NotFound, "found nothing to show")
                 .hint("run `assize eval --list` to list the attributes"));
@@ -171,7 +173,7 @@ impl Site {
             "mirrors": Vec::from_iter(self.mirror.iter().map(url::Url::as_str)),
             "manual": manual.first,
             "group": group_link(context)?.filter(|_| self.policy.is_none()),
-            "builtin": context.machine.group()?.is_none() && context.machine.cache().has_tree_with(&root),
+            "builtin": matches!(origin, node::machine::PackageOrigin::Builtin(_)),
             "offline": Vec::from_iter(manual.files.keys()),
             "packages": packages,
         });

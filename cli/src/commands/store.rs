@@ -392,10 +392,10 @@ fn resolve_targets(
             }
             actions.insert(action);
         } else {
-            let (root, evaluation) = call.evaluate(project, Some(target), Mode::Build)?;
+            let (origin, evaluation) = call.evaluate_name(project, Some(target), Mode::Build)?;
             let allowed = ignored.allowed(false);
             let options = BuildOptions { no_substitute: true, allowed, ..BuildOptions::default() };
-            let realised = call.build(store, &root, &evaluation, &options)?;
+            let realised = call.build_from(store, &origin, &evaluation, &options)?;
             nars.extend(
                 requested_outputs(&evaluation, &realised.roots).iter().map(|output| output.nar),
             );

@@ -6,8 +6,7 @@ mod verdicts;
 
 use std::process::ExitCode;
 
-use node::machine::inspect::subjects;
-use node::machine::votes::programs;
+use node::machine::{inspect::subjects, purpose::SetChoice, votes::programs};
 use report::exit::{CliError, Code};
 use serde_json::Value;
 
@@ -55,7 +54,8 @@ pub(crate) struct Subject {
 
 impl Why {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        self.subject.explain(context, None, self.all)
+        let context = context.with_call(context.call().with_set_choice(SetChoice::Describing));
+        self.subject.explain(&context, None, self.all)
     }
 }
 
@@ -78,10 +78,17 @@ impl Subject {
 
         let store = &context.machine.store()?;
         let call = &context.call().with_policy(policy).refresh_for_listing()?;
+        let explainer = Explainer { context, call, store, all };
+        if let Some(signed) =
+            subjects::offline_verdict(call, store, &self.project.get(), &self.target)?
+        {
+            programs::warn_of_commands(call, Some(&self.target));
+            return explainer.signed(&signed);
+        }
+
         let subject = subjects::find(call, store, &self.project.get(), &self.target)?;
         programs::warn_of_commands(call, Some(&self.target));
 
-        let explainer = Explainer { context, call, store, all };
         let (id, output, package) = match subject {
             subjects::Subject::Package(package) => return explainer.package(&package),
             subjects::Subject::Action { id, output, package } => (id, output, package),

@@ -21,6 +21,9 @@ pub struct Notes {
     /// In a list, the selected package or those in the selected object, by their attributes.
     #[serde(default)]
     pub packages: BTreeMap<String, Listed>,
+    /// In a list, the attributes of all fields of the selected object, including hidden ones.
+    #[serde(default)]
+    pub attributes: BTreeSet<String>,
 }
 
 /// The fields of a package, as far as no build is needed to reveal them.
@@ -29,6 +32,8 @@ pub struct Listed {
     pub version: Option<String>,
     pub description: Option<String>,
     pub access: access::Access,
+    #[serde(default)]
+    pub about: crate::About,
 }
 
 impl Notes {

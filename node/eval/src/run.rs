@@ -273,6 +273,9 @@ impl Run {
         notes.packages.extend(self.known_fields(selected).map(|known| (path.to_string(), known)));
 
         if let (None, Val::Obj(object)) = (handle::token(selected)?, selected) {
+            let all = object.fields_ex(true);
+            notes.attributes.extend(all.iter().map(|name| path.join(name).to_string()));
+
             for name in object.fields() {
                 attributes.push(self.listed_attribute(object, &name, path));
                 let Ok(Some(field)) = object.get(name.clone()) else { continue };
@@ -308,6 +311,11 @@ impl Run {
             version: text("version"),
             description: text("description"),
             access: node.access(&self.session).unwrap_or_default(),
+            about: About {
+                license: text("license"),
+                homepage: text("homepage"),
+                prebuilt: text("prebuilt"),
+            },
         };
         self.session.unbuilt.replace(unbuilt);
         Some(listed)

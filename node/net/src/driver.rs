@@ -34,6 +34,7 @@ mod effects;
 pub mod execute;
 mod greetings;
 mod group;
+mod holdings;
 mod kept;
 mod metrics;
 mod own_feed;

@@ -1,6 +1,6 @@
 //! Asks a node about its group and its downloads.
 
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use protocol::{id::NarHash, secret::Secret, ticket::Ticket};
 use serde::de::DeserializeOwned;
@@ -45,6 +45,11 @@ impl Handle {
 
     pub async fn company(&self) -> Company {
         self.ask(Query::Company).await
+    }
+
+    /// Returns those of the archives that a connected node of the group has.
+    pub async fn holdings(&self, nars: BTreeSet<NarHash>) -> BTreeSet<NarHash> {
+        self.ask(Query::Holdings(nars)).await
     }
 
     /// Returns the reason why a recent download has failed, unless no node has the archive.

@@ -1,5 +1,7 @@
 //! The questions that a machine asks its node, beyond the released commands.
 
+use std::collections::BTreeSet;
+
 use protocol::id::NarHash;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +17,8 @@ pub(crate) enum Query {
     /// Asks the peers for the ends of the feeds that the node skips.
     Tails,
     Company,
+    /// Asks the nodes of the group which of these archives they have.
+    Holdings(BTreeSet<NarHash>),
     Shortage(NarHash),
 }
 

@@ -164,6 +164,12 @@ pub enum Notice<'n> {
     SetUpdate(&'n SetUpdate),
     /// A package comes from an earlier set.
     Behind(&'n Lag),
+    /// The described version is not accepted, and an installation would offer an earlier one.
+    EarlierByConsent(&'n Lag),
+    /// The members have yet to build a package whose version has not changed.
+    AwaitsResults(&'n str),
+    /// No node of the group has fetched the pages of this member's report.
+    ReportUndelivered,
     /// A draft has a delay, but no new package set.
     UselessDelay,
     /// A draft makes a private group public through this mirror.

@@ -17,7 +17,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 use trust::group::PackageSet;
 
-use crate::machine::{Call, Error, Project, Result};
+use crate::machine::{Call, Error, PackageOrigin, Result};
 
 /// Time after which no further package of a set is evaluated. The next call goes on from there.
 const SET_TIME_MAX: Duration = Duration::from_secs(2);
@@ -150,17 +150,18 @@ pub struct InSet {
 /// Like [`find`], for all packages that the members build. Downloads nothing.
 pub fn in_set(call: &Call, set: &PackageSet) -> Result<InSet> {
     let reader = call.unattended().within_store();
-    let (Ok(directory), Ok(set)) = (reader.set_directory(set), reader.with_list(set)) else {
+    let (Ok(_), Ok(listed)) = (reader.set_tree(set), reader.with_list(set)) else {
         return Ok(InSet { files: Vec::new(), unexamined: set.count() });
     };
-    let (project, cache, begun) = (Project::at(directory), call.machine.cache(), Instant::now());
+    let (origin, cache, begun) =
+        (PackageOrigin::Group(set.clone()), call.machine.cache(), Instant::now());
     let (mut origins, mut unexamined) = (Origins::default(), 0);
 
-    for attribute in &set.attributes {
+    for attribute in &listed.attributes {
         let key = format!("prebuilt {} {attribute}", set.nar);
         let cached = cache.get(key.as_bytes()).and_then(|json| serde_json::from_slice(&json).ok());
-        let evaluate = || match reader.evaluate(&project, Some(attribute), Mode::Build) {
-            Ok((_, evaluation)) => Ok(Some(find(&evaluation))),
+        let evaluate = || match reader.evaluate_in(&origin, Some(attribute), Mode::Build) {
+            Ok(evaluation) => Ok(Some(find(&evaluation))),
             Err(Error::Interrupted) => Err(Error::Interrupted),
             Err(_) => Ok(None),
         };

@@ -3,9 +3,11 @@
 mod cargo_settings;
 pub(crate) mod evaluation;
 mod git_commits;
+mod last_accepted;
 pub(crate) mod locating;
 mod package_sets;
 pub(crate) mod read_outputs;
+mod set_directories;
 pub mod setup;
 mod uncommitted;
 pub(crate) mod updating;

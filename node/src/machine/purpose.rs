@@ -37,10 +37,25 @@ pub(crate) enum Authorship {
 }
 
 impl Authorship {
+    pub(crate) fn is_own(&self) -> bool {
+        matches!(self, Self::Own)
+    }
+
     pub(crate) fn publisher(&self) -> Option<&Name> {
         match self {
             Self::Own => None,
             Self::Foreign(publisher) | Self::Confidant(publisher) => Some(publisher),
         }
     }
+}
+
+/// The sets from which a package of the group may come (SPEC §24.7).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum SetChoice {
+    #[default]
+    Current,
+    /// The last set in which the package is accepted. The user is asked if that may lack a fix.
+    Installing,
+    /// The set that an installation with `--yes` would take.
+    Describing,
 }

@@ -1,11 +1,6 @@
 //! The terms of a [`Call`], and the ways to derive a call with other terms.
 
-use std::{
-    collections::BTreeMap,
-    path::PathBuf,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use serde_json::Value;
 use sync::{Depth, SyncState};
@@ -13,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{
     AuthorLink, BuildOptions, Call, Frontend, Machine,
-    purpose::{Authorship, Purpose},
+    purpose::{Authorship, Purpose, SetChoice},
 };
 
 /// The terms of one call: its purpose, its voters, and the sources that it may ask.
@@ -41,8 +36,7 @@ pub(crate) struct Request {
     /// The absolute path of a directory that serves as a further mirror.
     pub(crate) mirror_copy: Option<PathBuf>,
     pub(crate) limit: Limit,
-    /// The project that was chosen for each of the group's packages, if an earlier set may stand in.
-    pub(crate) chosen_sets: Option<Arc<Mutex<BTreeMap<String, PathBuf>>>>,
+    pub(crate) set_choice: SetChoice,
     /// The last refresh, which all calls of a command share.
     pub(crate) sync_state: SyncState,
     /// `true` in the calls of released programs: see `compat/refreshing.rs`.
@@ -117,9 +111,8 @@ impl Call {
         self.with(|request| request.reading = options)
     }
 
-    /// With `is_allowed`, a package of the group means its last accepted version.
-    pub fn with_earlier_sets(&self, is_allowed: bool) -> Self {
-        self.with(|request| request.chosen_sets = is_allowed.then(Arc::default))
+    pub fn with_set_choice(&self, choice: SetChoice) -> Self {
+        self.with(|request| request.set_choice = choice)
     }
 
     /// Returns a call whose workers run this process's own image, even after its file has gone.

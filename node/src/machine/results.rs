@@ -6,6 +6,7 @@
 
 pub mod catalogues;
 pub mod checking;
+mod delivery;
 pub(crate) mod details;
 pub(crate) mod lookup;
 pub mod signing;

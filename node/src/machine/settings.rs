@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use trust::policy::Preset;
 
-use super::{Call, Error, Event, Machine, Result};
+use super::{Call, Error, Event, Machine, PackageOrigin, Result};
 use crate::{
     config::{Config, ConfigError, NodeSettings, Settings, WholeConfig},
     watch::Watch,
@@ -81,6 +81,13 @@ impl Machine {
     /// Reads the configuration. Reports the user's settings that a store's file hides.
     pub fn config(&self) -> Result<Config> {
         Ok(self.whole_config()?.config())
+    }
+
+    /// Returns `true` if the setting `share` covers the directory of an origin.
+    #[doc(hidden)]
+    pub fn shares(&self, origin: &PackageOrigin) -> Result<bool> {
+        let config = self.config()?;
+        Ok(self.root_of(origin).is_some_and(|root| config.shares(&root)))
     }
 
     #[doc(hidden)]

@@ -47,6 +47,9 @@ pub struct Offer {
     /// The permissions that the program may ask for.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub access: Vec<Value>,
+    /// Further texts for people, such as the licence. They decide nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub about: Option<Value>,
 }
 
 impl Catalogue {

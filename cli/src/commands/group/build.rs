@@ -53,10 +53,9 @@ impl Build {
             jobs: self.jobs.map(usize::from),
             publish: &|| self.push_early(context),
         };
-        let outcome = match call.work_for_group(&work) {
-            Ok(built) => report_build(context, built),
-            Err(error) => Err(error.into()),
-        };
+        let built = call.work_for_group(&work);
+        let has_signed = built.is_ok();
+        let outcome = built.map_err(CliError::from).and_then(|built| report_build(context, built));
 
         // The votes for the finished packages are pushed even if the run has failed.
         if let Some(destination) = &self.push
@@ -67,6 +66,11 @@ impl Build {
             && let Some(group) = context.machine.group()?
         {
             join::tell_how_to_publish(context, &group);
+        }
+
+        // A push has put the report's pages on a mirror. Nodes must fetch them instead.
+        if self.push.is_none() && has_signed {
+            call.deliver_report(&context.machine.store()?)?;
         }
         outcome
     }

@@ -13,10 +13,12 @@ use node::{
             judging::needs_own_vote,
             listings::Label,
             packages::{JudgedPackage, Status, Step},
+            programs::SignedVerdict,
         },
     },
     namesake::{Maker, Namesake},
     provenance::JudgedProvenance,
+    trails::FaultKind,
 };
 use protocol::id::ActionId;
 use report::{
@@ -114,6 +116,41 @@ impl Explainer<'_> {
         Ok(if package.status() == Status::Disputed { Code::Disputed.into() } else { code })
     }
 
+    /// Explains a program by the signed results that the store has.
+    pub(super) fn signed(&self, program: &SignedVerdict) -> Result<ExitCode, CliError> {
+        let SignedVerdict { command, version, package, action, verdict, fault } = program;
+        let status = match fault {
+            None if verdict.accepted().is_some() => Status::Accepted,
+            None | Some(FaultKind::Unaccepted) => Status::Pending,
+            Some(_) => Status::Disputed,
+        };
+        let data = json!({
+            "action": action.to_string(),
+            "package": package,
+            "version": version,
+            "status": status,
+            "verdict": verdict,
+        });
+        self.print_json(action, data)?;
+
+        if !self.context.json {
+            let (style, word) = packages::mark(status);
+            let title = Line::styled(style, word).and(format!("  {command}  {action}"));
+            print_lines(
+                [title].into_iter().chain(explain(action, package, verdict).into_iter().skip(1)),
+            )?;
+        }
+        self.context.tell(
+            "note: this rests on the members' signed results; the votes for each step need the network",
+        );
+
+        Ok(match status {
+            Status::Accepted => ExitCode::SUCCESS,
+            Status::Disputed => Code::Disputed.into(),
+            _ => Code::Pending.into(),
+        })
+    }
+
     /// Prints the hint that ends an explanation.
     fn advise(
         &self,
@@ -126,7 +163,7 @@ impl Explainer<'_> {
         if lacks_votes(package)
             && !needs_own_vote(&deciding.verdict)
             && let Some(note) =
-                uncommitted(&call.uncommitted_inputs(&package.directory, &package.evaluation))
+                uncommitted(&call.uncommitted_inputs(&package.origin, &package.evaluation))
         {
             context.tell(&note);
             context.tell(&output::hint(&context.hints.complete(

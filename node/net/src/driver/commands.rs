@@ -76,6 +76,11 @@ impl Driver {
                 tokio::spawn(async move { reply.send(json!(tails.await)) });
                 return;
             }
+            Query::Holdings(nars) => {
+                let held = self.request_holdings(nars);
+                tokio::spawn(async move { reply.send(json!(held.await)) });
+                return;
+            }
             Query::Company => json!(self.company()),
             Query::Shortage(nar) => json!(self.downloads.shortage(&nar)),
         };

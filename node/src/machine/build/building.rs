@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::Arc,
 };
 
@@ -12,14 +12,14 @@ use store::Store;
 
 use crate::{
     machine::{
-        Allowed, Call, Error, Event, LocalNode, Reach, Result, Unattended,
+        Allowed, Call, Error, Event, LocalNode, PackageOrigin, Reach, Result, Unattended,
         build::{
             ignored_files::mention_omitted,
             moved_fetches::{Checked, Stage},
             supply::Intent,
         },
         label,
-        project::{evaluation::roots, locating::foreign_root},
+        project::evaluation::roots,
         purpose::Purpose,
     },
     realise::{Helpers, Observer, RealiseOptions, Realised, Realiser, State},
@@ -56,55 +56,57 @@ pub(crate) struct ReadOutputs {
 }
 
 impl Call {
-    /// Builds the roots of an evaluation. `root` is the directory from [`Call::evaluate`]. If the
-    /// setting `share` covers it, the build is shared whatever the options say.
-    pub fn build(
+    /// Builds the roots of an evaluation. If the setting `share` covers their project,
+    /// the build is shared whatever the options say.
+    #[doc(hidden)]
+    pub fn build_from(
         &self,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         evaluation: &Evaluation,
         options: &BuildOptions,
     ) -> Result<Realised> {
-        self.build_with_intent(store, root, evaluation, options, Intent::Build)
+        self.build_with_intent(store, origin, evaluation, options, Intent::Build)
     }
 
     pub(super) fn build_with_intent(
         &self,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         evaluation: &Evaluation,
         options: &BuildOptions,
         intent: Intent,
     ) -> Result<Realised> {
-        complete(self.attempt(store, root, evaluation, options, intent)?)
+        complete(self.attempt(store, origin, evaluation, options, intent)?)
     }
 
-    /// Like [`Call::build`], but lists failed executions in the result.
-    pub fn build_some(
+    /// Like [`Call::build_from`], but lists failed executions in the result.
+    #[doc(hidden)]
+    pub fn build_some_from(
         &self,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         evaluation: &Evaluation,
         options: &BuildOptions,
     ) -> Result<Realised> {
-        self.attempt(store, root, evaluation, options, Intent::Build)
+        self.attempt(store, origin, evaluation, options, Intent::Build)
     }
 
-    /// Like [`Call::build_some`], with the intent that decides whether builds may replace downloads.
+    /// Like [`Call::build_some_from`], with the intent that decides whether builds may replace downloads.
     fn attempt(
         &self,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         evaluation: &Evaluation,
         options: &BuildOptions,
         intent: Intent,
     ) -> Result<Realised> {
         self.machine.add_sources(store, evaluation)?;
-        let (substituter, _node) = self.substituter(options, store, root, evaluation, intent)?;
+        let (substituter, _node) = self.substituter(options, store, origin, evaluation, intent)?;
         if substituter.is_some() {
             self.check_reads(store, evaluation)?;
         }
-        let share = options.share || self.machine.config()?.shares(root);
+        let share = options.share || self.machine.shares(origin)?;
         if share {
             self.machine.check_sources(options.allowed, store, evaluation)?;
             // A mirror may know entries of this key that the store has lost.
@@ -168,8 +170,13 @@ impl Call {
         // The first build is private, so that a failure shares nothing.
         for share in [false, true] {
             let options = BuildOptions { share, ..BuildOptions::default() };
-            let (substituter, _node) =
-                self.substituter(&options, store, foreign_root(), evaluation, Intent::Build)?;
+            let (substituter, _node) = self.substituter(
+                &options,
+                store,
+                &PackageOrigin::Detached,
+                evaluation,
+                Intent::Build,
+            )?;
             let options = self.realise_options(&options, substituter)?;
             let attester = options.attester.clone().filter(|_| share);
             realised = complete(self.realise(
@@ -189,7 +196,7 @@ impl Call {
     pub(crate) fn build_for_evaluation(
         &self,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         needed: &Evaluation,
     ) -> Result<ReadOutputs> {
         self.machine.add_sources(store, needed)?;
@@ -197,7 +204,7 @@ impl Call {
             self.machine.check_sources(self.request.reading.allowed, store, needed)?;
         }
         let (substituter, node) =
-            self.substituter(&self.request.reading, store, root, needed, Intent::Build)?;
+            self.substituter(&self.request.reading, store, origin, needed, Intent::Build)?;
         let has_votes = substituter.is_some() && !self.request.reading.no_substitute;
         let options = self.realise_options(&self.request.reading, substituter)?;
         if self.request.purpose == Purpose::Build {
@@ -344,7 +351,7 @@ impl Call {
         &self,
         options: &BuildOptions,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         evaluation: &Evaluation,
         intent: Intent,
     ) -> Result<(Option<Substituter>, Option<LocalNode>)> {
@@ -357,7 +364,7 @@ impl Call {
             return Ok((None, None));
         }
         let (node, local) = self.node(store, Reach::Peers)?;
-        self.check_supply(store, root, evaluation, options.intent(intent))?;
+        self.check_supply(store, origin, evaluation, options.intent(intent))?;
         let suppliers = self.suppliers(store, node.as_ref())?;
         let mut substituter =
             Substituter::new(self.judgement(store, None)?, node).with_suppliers(suppliers);

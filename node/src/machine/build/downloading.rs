@@ -3,7 +3,7 @@
 use std::{
     cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -20,6 +20,7 @@ use protocol::{
 use replication::limits::REBUILD_REQUEST_INTERVAL;
 use serde_json::Value;
 use store::Store;
+use sync::Connection;
 use trust::{
     resolve::{NodeState, OutputSource, Resolution},
     verdict::{Outcome, Verdict},
@@ -27,11 +28,14 @@ use trust::{
 
 use crate::{
     machine::{
-        Call, Error, ListedSource, LocalNode, PackageError, Project, ProjectError, Reach,
-        RequestedOutput, Result,
+        Call, Error, ListedSource, LocalNode, PackageError, PackageOrigin, Project, ProjectError,
+        Reach, RequestedOutput, Result,
         build::{moved_fetches::Stage, outputs::outputs_of_action},
         list_sources,
-        project::{evaluation::roots, locating::foreign_root, read_outputs},
+        project::{
+            evaluation::{Resolved, common_origin, roots},
+            read_outputs,
+        },
         purpose::Purpose,
         requested_outputs,
         votes::judging::needs_own_vote,
@@ -103,23 +107,32 @@ impl Call {
         store: &Arc<Store>,
         project: &Project,
         attributes: &[String],
+        request: FetchRequest,
+        on_wait: impl Fn(&FetchPlan),
+    ) -> Result<FetchPlan> {
+        let names = self.resolve_all(project, attributes, Mode::Build)?;
+        self.plan_fetch_of_resolved(store, &names, request, on_wait)
+    }
+
+    fn plan_fetch_of_resolved(
+        &self,
+        store: &Arc<Store>,
+        names: &[Resolved<'_>],
         mut request: FetchRequest,
         on_wait: impl Fn(&FetchPlan),
     ) -> Result<FetchPlan> {
+        let origin = common_origin(names);
         let call = self.without_builds().with_policy(request.policy.clone());
         let end = Instant::now() + request.wait;
         // The node of an earlier round serves the later ones.
         let mut temporary_node = None;
         for _ in 0..read_outputs::ROUNDS_MAX {
             request.wait = end.saturating_duration_since(Instant::now());
-            let root;
-            (root, request.evaluation) = match call.evaluate_all(project, attributes, Mode::Build) {
-                Err(Error::Project(ProjectError::NotFetched(needed))) => {
-                    (call.locate(project, false)?.0, *needed)
-                }
+            request.evaluation = match call.evaluate_resolved(names, Mode::Build) {
+                Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
                 evaluated => evaluated?,
             };
-            let mut plan = call.plan_fetch_in(store, &root, &request, &on_wait)?;
+            let mut plan = call.plan_fetch_in(store, &origin, &request, &on_wait)?;
             plan.temporary_node = plan.temporary_node.or(temporary_node.take());
             let evaluation = &request.evaluation;
             if plan.outputs.is_none() {
@@ -138,7 +151,7 @@ impl Call {
     }
 
     /// Downloads the accepted outputs that an evaluation reads, and waits for no votes.
-    pub(crate) fn fetch_reads(&self, project: &Project, attribute: &str) -> Result<FetchPlan> {
+    pub(crate) fn fetch_reads(&self, origin: &PackageOrigin, name: &str) -> Result<FetchPlan> {
         let request = FetchRequest {
             evaluation: Evaluation::default(),
             actions: Vec::new(),
@@ -146,7 +159,8 @@ impl Call {
             wait: Duration::ZERO,
         };
         let call = self.with_purpose(Purpose::Describe);
-        call.plan_fetch_of(&self.machine.store()?, project, &[attribute.into()], request, |_| {})
+        let names = [Resolved { name, origin: origin.clone() }];
+        call.plan_fetch_of_resolved(&self.machine.store()?, &names, request, |_| {})
     }
 
     /// Returns the plan as soon as all outputs are accepted, or when the time is up. `on_wait` is
@@ -157,19 +171,18 @@ impl Call {
         request: &FetchRequest,
         on_wait: impl FnOnce(&FetchPlan),
     ) -> Result<FetchPlan> {
-        self.plan_fetch_in(store, foreign_root(), request, on_wait)
+        self.plan_fetch_in(store, &PackageOrigin::Detached, request, on_wait)
     }
 
-    /// `root` is the directory of the evaluated project.
     fn plan_fetch_in(
         &self,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         request: &FetchRequest,
         on_wait: impl FnOnce(&FetchPlan),
     ) -> Result<FetchPlan> {
         let FetchRequest { evaluation, actions, policy, wait } = request;
-        let uncommitted = LazyCell::new(|| self.uncommitted_inputs(root, evaluation));
+        let uncommitted = LazyCell::new(|| self.uncommitted_inputs(origin, evaluation));
         let (node, temporary_node) = self.node(store, Reach::LocalNetwork)?;
         let begun = Instant::now();
         let mut last_hope = begun;
@@ -246,6 +259,10 @@ impl Call {
 }
 
 impl FetchPlan {
+    pub(super) fn with_connection(self, connection: Connection) -> Self {
+        Self { node: connection.node, temporary_node: connection.temporary_node, ..self }
+    }
+
     /// Returns the requested outputs, or the reason why they are not accepted.
     pub fn accepted(&self) -> Result<&[RequestedOutput]> {
         match (&self.outputs, self.disputed()) {
@@ -375,7 +392,7 @@ impl<'s> RebuildRequester<'s> {
 }
 
 /// Returns the outputs that are missing from the store, with their sizes.
-fn missing(store: &Store, outputs: &[RequestedOutput]) -> BTreeMap<NarHash, u64> {
+pub(super) fn missing(store: &Store, outputs: &[RequestedOutput]) -> BTreeMap<NarHash, u64> {
     let missing = outputs.iter().filter(|output| !store.contains(&output.nar));
     missing.map(|output| (output.nar, output.size)).collect()
 }

@@ -16,7 +16,7 @@ use serde::Serialize;
 use store::Store;
 
 use self::compilations::{Compilation, OwnSources};
-use crate::machine::{BuildOptions, Call, Project, Result, project::locating::foreign_root};
+use crate::machine::{BuildOptions, Call, PackageOrigin, Project, Result};
 
 /// The directory in the project. It belongs to Assize, and is replaced as a whole.
 const DIRECTORY: &str = ".assize-editor";
@@ -103,7 +103,7 @@ fn build_headers(
         }
     }
 
-    let realised = call.build(store, foreign_root(), &needed, options)?;
+    let realised = call.build_from(store, &PackageOrigin::Detached, &needed, options)?;
     let archives = inputs.into_iter().map(|input| match input {
         Input::Nar(nar) => (input.clone(), *nar),
         Input::Output { derivation, output } => {

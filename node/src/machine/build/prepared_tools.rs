@@ -18,8 +18,9 @@ use store::{Archive, Assembly, Store};
 
 use crate::{
     machine::{
-        BuildOptions, Call, Project, Result,
+        BuildOptions, Call, PackageOrigin, Result,
         notice::Notice,
+        origin::BuildFile,
         purpose::{Authorship, Purpose},
         requested_outputs,
     },
@@ -123,8 +124,9 @@ impl Call {
         let call =
             self.with_purpose(Purpose::Build).with(|request| request.authorship = Authorship::Own);
         for PreparedTool { name, recipe, set, nar, .. } in &tools {
-            let (root, recipe) = call.evaluate(&Project::at(set), Some(recipe), Mode::Build)?;
-            let realised = call.build(store, &root, &recipe, &BuildOptions::default())?;
+            let origin = PackageOrigin::Pinned(BuildFile::in_directory(set.clone()));
+            let recipe = call.evaluate_in(&origin, Some(recipe), Mode::Build)?;
+            let realised = call.build_from(store, &origin, &recipe, &BuildOptions::default())?;
             for output in requested_outputs(&recipe, &realised.roots) {
                 add_file(store, &store.open_nar(&output.nar)?, name, *nar)?;
             }

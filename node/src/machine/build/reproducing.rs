@@ -33,7 +33,7 @@ pub fn prepare(
     let mut inputs = BTreeMap::new();
     if !roots.is_empty() {
         let evaluation = Evaluation { roots, ..package.evaluation.clone() };
-        inputs = call.build(store, &package.directory, &evaluation, options)?.roots;
+        inputs = call.build_from(store, &package.origin, &evaluation, options)?.roots;
     }
     let action = derivation
         .resolve(|input, output| {

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeSet, VecDeque},
-    path::Path,
     sync::Arc,
 };
 
@@ -24,7 +23,7 @@ use store::Store;
 
 use crate::{
     machine::{
-        Call, Error, Project, ProjectError, Result, build::building::BuildOptions,
+        Call, Error, PackageOrigin, Project, ProjectError, Result, build::building::BuildOptions,
         error::extra::ExtraError, single_root,
     },
     realise::{self, Failed, RealiseError},
@@ -62,37 +61,30 @@ pub fn open(
     moment: &Moment,
     options: &BuildOptions,
 ) -> Result<Opened> {
-    match call.evaluate(project, Some(attribute), Mode::Build) {
+    let origin = call.resolve(project, Some(attribute), Mode::Build)?;
+    match call.evaluate_in(&origin, Some(attribute), Mode::Build) {
         // The evaluation has read an output, such as the patched source.
         Err(Error::Failed(failed)) if matches!(failed.error, RealiseError::Build(_)) => {
-            let request = call.request(project, None, Some(attribute), Mode::Build)?;
-            match call.without_builds().evaluate_request(&request) {
+            match call.without_builds().evaluate_in(&origin, Some(attribute), Mode::Build) {
                 Err(Error::Project(ProjectError::NotFetched(needed)))
                     if needed.derivations.get(&failed.derivation).is_some() =>
                 {
-                    open_in(
-                        call,
-                        &request.root,
-                        *needed,
-                        failed.derivation,
-                        &Moment::Failure,
-                        options,
-                    )
+                    open_in(call, &origin, *needed, failed.derivation, &Moment::Failure, options)
                 }
                 _ => Err(Error::Failed(failed)),
             }
         }
         evaluated => {
-            let (root, evaluation) = evaluated?;
+            let evaluation = evaluated?;
             let build = main_build(&evaluation, single_root(&evaluation, attribute)?.derivation);
-            open_in(call, &root, evaluation, build, moment, options)
+            open_in(call, &origin, evaluation, build, moment, options)
         }
     }
 }
 
 fn open_in(
     call: &Call,
-    root: &Path,
+    origin: &PackageOrigin,
     mut evaluation: Evaluation,
     mut derivation: DerivationId,
     mut moment: &Moment,
@@ -103,7 +95,7 @@ fn open_in(
     let (build, steps_before) = loop {
         let steps_before = moment.steps_before(&recipe(&evaluation, derivation)?.recipe.steps)?;
         let target = Root { derivation, output: None, ..package.clone() };
-        match build_inputs(call, &store, root, &mut evaluation, &target, options) {
+        match build_inputs(call, &store, origin, &mut evaluation, &target, options) {
             Err(Error::Failed(failed)) if matches!(failed.error, RealiseError::Build(_)) => {
                 (derivation, moment) = (failed.derivation, &Moment::Failure);
             }
@@ -173,7 +165,7 @@ fn main_build(evaluation: &Evaluation, package: DerivationId) -> DerivationId {
 fn build_inputs(
     call: &Call,
     store: &Arc<Store>,
-    root: &Path,
+    origin: &PackageOrigin,
     evaluation: &mut Evaluation,
     target: &Root,
     options: &BuildOptions,
@@ -184,7 +176,7 @@ fn build_inputs(
         Root { derivation: *input, attribute: name.to_string(), name, ..target.clone() }
     };
     evaluation.roots = graph::inputs(&derivation).map(as_root).collect();
-    let built = call.build(store, root, evaluation, options)?.roots;
+    let built = call.build_from(store, origin, evaluation, options)?.roots;
     match derivation.resolve(|input, output| Some(built.get(input)?.1.get(output)?.nar)) {
         Ok(Action::Build(build)) => Ok(build),
         Ok(Action::Fetch(_)) => unreachable!("a build resolves to a build"),
@@ -202,8 +194,9 @@ fn shell_for(
     if let Some(own) = build.inputs.get(&shell_input()).filter(|_| has_scripts) {
         return Ok(*own);
     }
-    let (root, evaluation) = call.evaluate(&Project::builtin(), Some(SHELL), Mode::Build)?;
-    let built = call.build(store, &root, &evaluation, options)?.roots;
+    let (origin, evaluation) =
+        call.with_commit(None).evaluate_name(&Project::builtin(), Some(SHELL), Mode::Build)?;
+    let built = call.build_from(store, &origin, &evaluation, options)?.roots;
     let output = built.values().flat_map(|(_, outputs)| outputs.values()).next();
     Ok(output.ok_or_else(|| std::io::Error::other("the shell is not in the store"))?.nar)
 }

@@ -1,6 +1,6 @@
 //! Collects the facts for [`supply::decide`], and carries out its questions and refusals.
 
-use std::{path::Path, sync::Arc};
+use std::sync::Arc;
 
 use eval::Evaluation;
 use protocol::id::DerivationId;
@@ -11,7 +11,7 @@ use trust::resolve::NodeState;
 use super::supply::{self, Availability, Backing, Decision, Intent, Refusal, Silence, Situation};
 use crate::{
     machine::{
-        BuildOptions, Call, Cost, Error, Event, LocalNode, Machine, Project, Reach, Result,
+        BuildOptions, Call, Cost, Error, Event, LocalNode, Machine, PackageOrigin, Reach, Result,
         error::extra::ExtraError, notice::BuildReason, project::evaluation::roots,
     },
     realise::{RealiseError, Realised},
@@ -34,10 +34,10 @@ impl Call {
     pub fn announce_long_build(
         &self,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         evaluation: &Evaluation,
     ) -> Result<()> {
-        if let Some(cost) = self.cost(root, evaluation)?
+        if let Some(cost) = self.cost(origin, evaluation)?
             && cost.cpu_seconds >= SURPRISING_SECONDS
             && self.lack_of_votes(store, evaluation).is_some()
         {
@@ -51,7 +51,7 @@ impl Call {
     pub fn announce_builds<'p>(
         &self,
         store: &Arc<Store>,
-        packages: impl IntoIterator<Item = (&'p Path, &'p Evaluation)>,
+        packages: impl IntoIterator<Item = (&'p PackageOrigin, &'p Evaluation)>,
         options: &BuildOptions,
     ) -> Result<Option<LocalNode>> {
         let is_alone = self.attesters()?.is_empty();
@@ -59,16 +59,16 @@ impl Call {
         let mut reasons = Vec::new();
         let mut situation =
             Situation::new(options.intent(Intent::Program), Availability::Unaccepted);
-        for (root, evaluation) in packages.into_iter().filter(|(root, _)| self.is_from_set(root)) {
+        for (origin, evaluation) in packages.into_iter().filter(|(origin, _)| origin.is_set()) {
             if self.known(store, evaluation)?.values().all(|(_, outputs)| outputs.is_some()) {
                 continue;
             }
             if node.is_none() && !is_alone {
                 node = Some(self.node(store, Reach::Peers)?.1);
             }
-            self.check_supply(store, root, evaluation, situation.intent)?;
+            self.check_supply(store, origin, evaluation, situation.intent)?;
             let Some(reason) = self.lack_of_votes(store, evaluation) else { continue };
-            let Some(cost) = self.cost(root, evaluation)? else { continue };
+            let Some(cost) = self.cost(origin, evaluation)? else { continue };
             self.machine.notify(Event::WillBuild { name: &evaluation.roots[0].name, cost: &cost });
             reasons.push(if is_alone { BuildReason::NoGroup } else { reason });
             situation.planned += cost.cpu_seconds;
@@ -85,11 +85,11 @@ impl Call {
     pub(super) fn check_supply(
         &self,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         evaluation: &Evaluation,
         intent: Intent,
     ) -> Result<()> {
-        let backing = self.backing(root, evaluation)?;
+        let backing = self.backing(origin, evaluation)?;
         // Neither can be refused, and the quorum is costly to check.
         if backing == Backing::Independent || intent == Intent::FromSource {
             return Ok(());
@@ -109,7 +109,7 @@ impl Call {
         if supply::decide(&situation) == Decision::Refuse(Refusal::VotesUnreached) {
             self.insist(store, self.request.depth)?;
             situation = observe()?;
-            situation.cost = self.cost(root, evaluation)?.map(|cost| cost.cpu_seconds);
+            situation.cost = self.cost(origin, evaluation)?.map(|cost| cost.cpu_seconds);
         }
         let quorum = self.check_quorum(store);
         if quorum.is_err() {
@@ -147,13 +147,13 @@ impl Call {
     pub(crate) fn download_or_build(
         &self,
         store: &Arc<Store>,
-        root: &Path,
+        origin: &PackageOrigin,
         evaluation: &Evaluation,
         options: &BuildOptions,
     ) -> Result<Realised> {
         // A question cannot interrupt a running build, so the download is a step of its own.
-        let intent = if self.is_from_set(root) { Intent::Download } else { Intent::Build };
-        let failed = match self.build_with_intent(store, root, evaluation, options, intent) {
+        let intent = if origin.is_set() { Intent::Download } else { Intent::Build };
+        let failed = match self.build_with_intent(store, origin, evaluation, options, intent) {
             Err(Error::Failed(failed)) if matches!(failed.error, RealiseError::Substitute(_)) => {
                 failed
             }
@@ -161,7 +161,7 @@ impl Call {
         };
         let situation = Situation {
             silence: self.silence(),
-            cost: self.cost(root, evaluation)?.map(|cost| cost.cpu_seconds),
+            cost: self.cost(origin, evaluation)?.map(|cost| cost.cpu_seconds),
             ..Situation::new(Intent::Program, Availability::Undelivered)
         };
         match supply::decide(&situation) {
@@ -172,12 +172,12 @@ impl Call {
             )?,
             Decision::Download | Decision::Build => {}
         }
-        self.build(store, root, evaluation, options)
+        self.build_from(store, origin, evaluation, options)
     }
 
     /// Never returns [`Backing::Lapsed`], because that depends on the latest statements.
-    fn backing(&self, root: &Path, evaluation: &Evaluation) -> Result<Backing> {
-        let Some(group) = self.machine.group()?.filter(|_| self.is_judged_by_group(root)) else {
+    fn backing(&self, origin: &PackageOrigin, evaluation: &Evaluation) -> Result<Backing> {
+        let Some(group) = self.machine.group()?.filter(|_| self.is_judged_by_group(origin)) else {
             return Ok(Backing::Independent);
         };
         for set in &group.terms().packages {
@@ -205,11 +205,11 @@ impl Call {
     }
 
     /// Returns the measured cost of an evaluation's only package, if its set lists one.
-    fn cost(&self, root: &Path, evaluation: &Evaluation) -> Result<Option<Cost>> {
-        let ([only], true) = (&evaluation.roots[..], self.is_from_set(root)) else {
+    fn cost(&self, origin: &PackageOrigin, evaluation: &Evaluation) -> Result<Option<Cost>> {
+        let ([only], true) = (&evaluation.roots[..], origin.is_set()) else {
             return Ok(None);
         };
-        let entry = self.indexed(&Project::at(root), only.attribute.trim_matches('"'))?;
+        let entry = self.indexed(origin, only.attribute.trim_matches('"'))?;
         Ok(entry.and_then(|entry| entry.cost))
     }
 

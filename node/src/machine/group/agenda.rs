@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeSet,
     hash::{BuildHasher as _, RandomState},
-    path::PathBuf,
     sync::Arc,
 };
 
@@ -24,13 +23,12 @@ use super::{
     tables::{Finding, Tables},
     upkeep::{self, Age, Limits, Package, Set},
 };
-use crate::machine::{Call, Project, Result};
+use crate::machine::{Call, PackageOrigin, Result};
 
 /// One attribute of one of the group's sets.
 #[derive(Debug, Clone)]
 pub(super) struct Job {
     pub(super) set: Arc<PackageSet>,
-    pub(super) root: PathBuf,
     pub(super) attribute: String,
     /// `false` if the user has named a package that the group does not build.
     is_listed: bool,
@@ -91,13 +89,12 @@ impl Agenda {
 
         let mut jobs = Vec::new();
         for set in survey::live_sets(&group) {
-            let root = call.set_directory(set)?;
+            call.set_tree(set)?;
             let listed = call.with_list(set)?.attributes;
             let set = Arc::new(set.clone());
             let attributes = if only.is_empty() { &listed } else { only };
             jobs.extend(attributes.iter().enumerate().map(|(position, attribute)| Job {
                 set: set.clone(),
-                root: root.clone(),
                 attribute: attribute.clone(),
                 is_listed: only.is_empty() || listed.contains(attribute),
                 position,
@@ -126,8 +123,10 @@ impl Agenda {
 
         let mut sets = Vec::new();
         let mut evaluated = BTreeSet::new();
-        for (jobs, age) in
-            self.jobs.chunk_by(|one, next| one.root == next.root).zip([Age::Current, Age::Waiting])
+        for (jobs, age) in self
+            .jobs
+            .chunk_by(|one, next| one.set.nar == next.set.nar)
+            .zip([Age::Current, Age::Waiting])
         {
             let mut packages = Vec::new();
             for job in jobs {
@@ -183,11 +182,10 @@ impl Agenda {
         set: PackageSet,
         attributes: &BTreeSet<String>,
     ) -> Result<()> {
-        let root = call.set_directory(&set)?;
+        call.set_tree(&set)?;
         let set = Arc::new(set);
         self.jobs.extend(attributes.iter().map(|attribute| Job {
             set: set.clone(),
-            root: root.clone(),
             attribute: attribute.clone(),
             is_listed: true,
             position: 0,
@@ -253,6 +251,10 @@ impl Agenda {
 }
 
 impl Job {
+    pub(super) fn origin(&self) -> PackageOrigin {
+        PackageOrigin::Group(PackageSet::clone(&self.set))
+    }
+
     fn key(&self) -> PackageKey {
         PackageKey { set: self.set.nar, attribute: self.attribute.clone() }
     }
@@ -279,7 +281,7 @@ impl Job {
         if self.set.catalogue().is_none() {
             return Ok(());
         }
-        builder.note_results(store, &self.set.nar, &self.root, &self.attribute)
+        builder.note_results(store, &self.set, &self.attribute)
     }
 
     /// Returns a call whose time is up as soon as the group no longer asks `member` for this job.
@@ -322,8 +324,8 @@ impl Job {
     }
 
     fn resolve(&self, onlooker: &Call, trust: &TrustState) -> Result<Resolution> {
-        let (_, evaluation) =
-            onlooker.evaluate(&Project::at(&self.root), Some(&self.attribute), Mode::Build)?;
+        let evaluation =
+            onlooker.evaluate_in(&self.origin(), Some(&self.attribute), Mode::Build)?;
         onlooker.machine.resolve(trust, &evaluation)
     }
 }

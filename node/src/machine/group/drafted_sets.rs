@@ -10,7 +10,7 @@ use trust::group::{Document, GroupError, PackageSet, Terms};
 
 use crate::{
     machine::{
-        Allowed, Call, Changes, Project, Result, group::drafting::own_version,
+        Allowed, Call, Changes, PackageOrigin, Project, Result, group::drafting::own_version,
         release::publishing::add_tree,
     },
     release::{self, PROJECT},
@@ -180,6 +180,9 @@ impl Call {
     }
 
     fn evaluate_in_tree(&self, tree: &Tree, attribute: &str, mode: Mode) -> Result<Evaluation> {
-        self.evaluate_request(&release::request(tree, attribute, mode)?)
+        self.run_evaluation(
+            &PackageOrigin::Undelivered(tree.path.clone()),
+            &mut release::request(tree, attribute, mode)?,
+        )
     }
 }

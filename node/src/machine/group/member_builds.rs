@@ -24,7 +24,7 @@ use trust::{
 };
 
 use crate::machine::{
-    BuildOptions, Call, Error, MemberError, Project, Reach, Result,
+    BuildOptions, Call, Error, MemberError, Reach, Result,
     group::{
         agenda::{Agenda, Job},
         disk_space::Space,
@@ -176,7 +176,7 @@ impl Call {
     /// Returns a fingerprint of everything whose change can make finished work unfinished. A
     /// missing or damaged archive changes it by being left out.
     fn progress(&self, store: &Arc<Store>, jobs: &[Job]) -> Result<Vec<u8>> {
-        let work = jobs.iter().map(|job| (&job.root, &job.attribute));
+        let work = jobs.iter().map(|job| (job.set.nar, &job.attribute));
         let trust = self.judgement(store, None)?;
         let feeds: Vec<_> = trust
             .voters()
@@ -313,8 +313,8 @@ impl Call {
 
     /// Builds the steps that lack the member's vote, and restores lost outputs and sources.
     fn build_missing(&self, store: &Arc<Store>, job: &Job) -> Result<()> {
-        let (root, mut evaluation) =
-            self.evaluate(&Project::at(&job.root), Some(&job.attribute), Mode::Build)?;
+        let origin = job.origin();
+        let mut evaluation = self.evaluate_in(&origin, Some(&job.attribute), Mode::Build)?;
         let resolution = self.machine.resolve(&self.judgement(store, None)?, &evaluation)?;
         let first = evaluation.roots.first().cloned();
 
@@ -340,7 +340,7 @@ impl Call {
         }
 
         if !evaluation.roots.is_empty() {
-            self.build(store, &root, &evaluation, &self.request.reading)?;
+            self.build_from(store, &origin, &evaluation, &self.request.reading)?;
         }
 
         // A lost source is fetched again while the web still has it. The vote stands even if that
@@ -354,7 +354,7 @@ impl Call {
                 .collect();
             let options =
                 BuildOptions { keep_going: true, share: false, ..self.request.reading.clone() };
-            self.build_some(store, &root, &evaluation, &options)?;
+            self.build_some_from(store, &origin, &evaluation, &options)?;
         }
         Ok(())
     }

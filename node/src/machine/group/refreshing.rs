@@ -71,7 +71,7 @@ impl Call {
     /// must not wait for it in vain. Its refresh happens here, when it first needs a vote.
     pub fn load_votes(&self, store: &Arc<Store>) -> Result<()> {
         if self.request.refreshes_itself {
-            return self.load_votes(store);
+            return self.ask_mirrors(store);
         }
         self.tell_news(self.client()?.load(store, self.request.depth)?)
     }

@@ -1,7 +1,7 @@
 //! Finds out what a new version of a group means for its packages. Nothing here builds, and a set
 //! that cannot be read makes nothing fail.
 
-use std::{collections::BTreeMap, path::Path, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use eval::{Evaluation, Mode};
 use tokio::time::Instant;
@@ -9,8 +9,7 @@ use tracing::debug;
 use trust::group::{Document, PackageSet};
 
 use crate::{
-    machine::{Call, Error, Project, ProjectError, Result, notice::Notice, single_root},
-    release::PROJECT,
+    machine::{Call, Error, PackageOrigin, ProjectError, Result, notice::Notice, single_root},
     set_updates::{SetUpdate, Versions, compare_sources, compare_versions},
 };
 
@@ -21,7 +20,7 @@ const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(10);
 const COMPARED_BUILDS_MAX: usize = 16;
 
 #[derive(Clone, Copy, PartialEq)]
-enum Depth {
+enum Comparison {
     Versions,
     /// Also the files, and the builds of a small set.
     Sources,
@@ -30,17 +29,21 @@ enum Depth {
 /// Returns the updates that lie between two versions, with their sources. Without `old`, returns
 /// only that of a waiting set.
 pub fn review(call: &Call, old: Option<&Document>, new: &Document) -> Result<Vec<SetUpdate>> {
-    call.set_updates(old, new, Depth::Sources)
+    call.set_updates(old, new, Comparison::Sources)
 }
 
-/// Returns the update to a waiting set, with its sources.
-pub fn waiting(call: &Call, group: &Document) -> Result<Option<SetUpdate>> {
-    Ok(review(&call.hurried(), None, group)?.pop())
+/// Returns the update to a waiting set. Its sources take both sets, so a user of signed results gets
+/// them only if the store has these, or with `wants_sources`.
+pub fn waiting(call: &Call, group: &Document, wants_sources: bool) -> Result<Option<SetUpdate>> {
+    let has_sets = group.terms().packages.iter().all(|set| call.has_set_files(set));
+    let compares_sources = wants_sources || has_sets || !call.client()?.relies_on_results()?;
+    let comparison = if compares_sources { Comparison::Sources } else { Comparison::Versions };
+    Ok(call.hurried().set_updates(None, group, comparison)?.pop())
 }
 
 /// Sends a notice for each update that lies between two versions, as [`review`] selects them.
 pub fn tell(call: &Call, old: Option<&Document>, new: &Document) -> Result<()> {
-    for update in call.hurried().set_updates(old, new, Depth::Versions)? {
+    for update in call.hurried().set_updates(old, new, Comparison::Versions)? {
         call.machine.tell(Notice::SetUpdate(&update));
     }
     Ok(())
@@ -71,26 +74,31 @@ impl Call {
         &self,
         old: Option<&Document>,
         new: &Document,
-        depth: Depth,
+        comparison: Comparison,
     ) -> Result<Vec<SetUpdate>> {
         let now = attest::now();
         let used = new.packages(now);
         let mut updates = Vec::new();
 
         if let Some(before) = old.map(|old| old.packages(now)).filter(|set| set.nar != used.nar) {
-            updates.push(self.set_update(before, used, depth)?);
+            updates.push(self.set_update(before, used, comparison)?);
         }
 
         if let Some(waiting) = waiting_set(new)
             && old.is_none_or(|old| !old.terms().packages.contains(waiting))
         {
-            let update = self.set_update(used, waiting, depth)?;
+            let update = self.set_update(used, waiting, comparison)?;
             updates.push(SetUpdate { waits_until: Some(waiting.from), ..update });
         }
         Ok(updates)
     }
 
-    fn set_update(&self, old: &PackageSet, new: &PackageSet, depth: Depth) -> Result<SetUpdate> {
+    fn set_update(
+        &self,
+        old: &PackageSet,
+        new: &PackageSet,
+        comparison: Comparison,
+    ) -> Result<SetUpdate> {
         let mut update = SetUpdate {
             nar: new.nar,
             waits_until: None,
@@ -99,7 +107,7 @@ impl Call {
             fault: None,
         };
 
-        update.fault = match self.compare_sets(old, new, depth, &mut update) {
+        update.fault = match self.compare_sets(old, new, comparison, &mut update) {
             Ok(()) => None,
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(Error::TimeUp) => Some("the download takes too long".into()),
@@ -117,10 +125,12 @@ impl Call {
         &self,
         old: &PackageSet,
         new: &PackageSet,
-        depth: Depth,
+        comparison: Comparison,
         update: &mut SetUpdate,
     ) -> Result<()> {
-        if let (Depth::Versions, Some(old), Some(new)) = (depth, old.catalogue(), new.catalogue()) {
+        if let (Comparison::Versions, Some(old), Some(new)) =
+            (comparison, old.catalogue(), new.catalogue())
+        {
             let [old, new] = self.changed_versions(old, new)?;
             update.packages = compare_versions(&old, &new, |_| false);
             return Ok(());
@@ -129,14 +139,15 @@ impl Call {
         let (old, new) = (self.with_list(old)?, self.with_list(new)?);
         let after = self.tree_from_peers(new.archive())?.path;
         let before = self.tree_from_peers(old.archive())?.path;
-        if depth == Depth::Sources {
+        if comparison == Comparison::Sources {
             update.sources = Some(compare_sources(&before, &after)?);
         }
 
-        let (before, after) = (before.join(PROJECT), after.join(PROJECT));
+        let (before, after) =
+            (PackageOrigin::Undelivered(before), PackageOrigin::Undelivered(after));
         let reader = self.with(|request| request.limit.deadline = None);
         let compares_builds =
-            depth == Depth::Sources && new.attributes.len() <= COMPARED_BUILDS_MAX;
+            comparison == Comparison::Sources && new.attributes.len() <= COMPARED_BUILDS_MAX;
         update.packages = compare_versions(
             &reader.versions(&before, &old.attributes)?,
             &reader.versions(&after, &new.attributes)?,
@@ -145,24 +156,29 @@ impl Call {
         Ok(())
     }
 
-    /// Returns the versions of packages in the set at `root`. Two evaluations cover nearly all.
-    pub(crate) fn versions(&self, root: &Path, attributes: &[String]) -> Result<Versions> {
-        if let ([attribute], Some(set)) = (attributes, self.set_at(root)?)
-            && let Some(offer) =
-                self.offer(&set, attribute)?.filter(|offer| offer.version.is_some())
+    /// Returns the versions of packages in a set. Two evaluations cover nearly all.
+    pub(crate) fn versions(
+        &self,
+        origin: &PackageOrigin,
+        attributes: &[String],
+    ) -> Result<Versions> {
+        if let ([attribute], PackageOrigin::Group(set)) = (attributes, origin)
+            && let Some(offer) = self.offer(set, attribute)?.filter(|offer| offer.version.is_some())
         {
             return Ok([(attribute.clone(), offer.version)].into());
         }
 
-        let project = Project::at(self.project_path(&Project::at(root), false)?);
+        if let PackageOrigin::Group(set) = origin {
+            self.set_tree(set)?;
+        }
         let reader = self.unattended().within_store();
-        let (_, list) = reader.evaluate(&project, None, Mode::List)?;
+        let list = reader.evaluate_in(origin, None, Mode::List)?;
         // The versions in the list are only a shortcut. Without them, the index is read.
         let mut listed: BTreeMap<String, String> =
             serde_json::from_str(&list.json.unwrap_or_default()).unwrap_or_default();
 
         let is_complete = attributes.iter().all(|attribute| listed.contains_key(attribute));
-        let mut index = if is_complete { BTreeMap::new() } else { reader.index(&project)? };
+        let mut index = if is_complete { BTreeMap::new() } else { reader.index(origin)? };
         let kinds = BTreeMap::from_iter(
             list.attributes.iter().map(|field| (field.path.as_str(), &field.kind)),
         );
@@ -179,8 +195,8 @@ impl Call {
                 kinds.get(attribute.as_str()).is_none_or(|kind| *kind == "output");
             if version.is_none() && may_have_version {
                 version = reader
-                    .version(&project, attribute)
-                    .or_else(|| reader.derivation_version(root, attribute));
+                    .version(origin, attribute)
+                    .or_else(|| reader.derivation_version(origin, attribute));
             }
             versions.insert(attribute.clone(), version);
         }
@@ -188,8 +204,8 @@ impl Call {
     }
 
     /// Returns `None` unless an attribute evaluates to exactly one derivation, which has a version.
-    fn derivation_version(&self, root: &Path, attribute: &str) -> Option<String> {
-        let evaluation = self.partial_evaluation(root, attribute)?;
+    fn derivation_version(&self, origin: &PackageOrigin, attribute: &str) -> Option<String> {
+        let evaluation = self.partial_evaluation(origin, attribute)?;
         if evaluation.is_incomplete {
             return None;
         }
@@ -197,10 +213,10 @@ impl Call {
     }
 
     /// Evaluates a package as far as that is possible without builds.
-    fn partial_evaluation(&self, root: &Path, attribute: &str) -> Option<Evaluation> {
+    fn partial_evaluation(&self, origin: &PackageOrigin, attribute: &str) -> Option<Evaluation> {
         let reader = self.unattended().within_store();
-        match reader.evaluate(&Project::at(root), Some(attribute), Mode::Build) {
-            Ok((_, evaluation)) => Some(evaluation),
+        match reader.evaluate_in(origin, Some(attribute), Mode::Build) {
+            Ok(evaluation) => Some(evaluation),
             Err(Error::Project(ProjectError::NotFetched(needed))) => Some(*needed),
             // One broken package must not hide the changes of the others.
             Err(error) => {
@@ -212,8 +228,13 @@ impl Call {
 
     /// Returns `true` if two sets are known to build a package differently, or to give it other
     /// access.
-    fn is_other_build(&self, before: &Path, after: &Path, attribute: &str) -> bool {
-        let [old, new] = [before, after].map(|root| self.partial_evaluation(root, attribute));
+    fn is_other_build(
+        &self,
+        before: &PackageOrigin,
+        after: &PackageOrigin,
+        attribute: &str,
+    ) -> bool {
+        let [old, new] = [before, after].map(|origin| self.partial_evaluation(origin, attribute));
         let Some((old, new)) = old.zip(new) else { return false };
         let [old_roots, new_roots] = [&old, &new].map(|evaluation| {
             Vec::from_iter(evaluation.roots.iter().map(|root| (root.derivation, &root.access)))

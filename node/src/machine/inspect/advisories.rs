@@ -12,6 +12,7 @@ use bom::{
 use serde::Serialize;
 
 use crate::{
+    compat::origins::Selected,
     machine::{
         Call, Project, Result,
         error::extra::ExtraError,
@@ -155,8 +156,7 @@ fn check_upgrades(
         if let PackageName::ReleaseFile(_) = PackageName::from_installed(program)? {
             continue;
         }
-        checked.is_pinned =
-            program.from.file.as_ref().is_some_and(|file| call.machine.cache().has_tree_with(file));
+        checked.is_pinned = matches!(call.machine.selected(&program.from), Selected::Set);
         if checked.advisories.is_empty() {
             continue;
         }

@@ -10,7 +10,7 @@ use sync::Depth;
 
 use crate::{
     machine::{
-        Call, Found, Project, Result, Supply,
+        Call, Found, PackageOrigin, Project, Result, Supply,
         error::extra::ExtraError,
         install::{pinning, saved_bills},
         label,
@@ -75,27 +75,34 @@ pub fn find(call: &Call, project: &Project, name: Option<&str>) -> Result<Vec<Su
 }
 
 pub(crate) fn packages(call: &Call, project: &Project, name: Option<&str>) -> Result<Vec<Subject>> {
-    if let Some(text) = name {
-        let package = PackageName::parse(text, project.file.as_deref())?;
-        let is_shadowed = matches!(package, PackageName::Release(_))
-            && call.unattended().defines(project, name)?;
-        if !is_shadowed && let Some(OpenedRelease { call, found }) = call.open_release(&package)? {
-            let evaluation = call.evaluate_release(&found, Mode::Build)?;
-            return Ok(vec![Subject {
-                name: found.name(),
-                bill: saved_bills::from_evaluation(&evaluation, Some(&found)),
-                installed: None,
-                supplier: publisher(found.publisher.as_str()),
-                shipment: Shipment::Release {
-                    root: evaluation.roots[0].clone(),
-                    found: found.into(),
-                },
-            }]);
-        }
+    if let Some(text) = name
+        && let package @ (PackageName::Link(_) | PackageName::ReleaseFile(_)) =
+            PackageName::parse(text, project.file.as_deref())?
+        && let Some(OpenedRelease { call, found }) = call.open_release(&package)?
+    {
+        return Ok(vec![released(&call, found)?]);
     }
-    let (directory, evaluation) = call.evaluate(project, name, Mode::Build)?;
-    let evaluation: Arc<Evaluation> = evaluation.into();
-    let supplier = call.machine.is_set(&directory).then(|| set_supplier(call)).transpose()?;
+    packages_in(call, &call.resolve(project, name, Mode::Build)?, name)
+}
+
+fn released(call: &Call, found: Found) -> Result<Subject> {
+    let evaluation = call.evaluate_release(&found, Mode::Build)?;
+    Ok(Subject {
+        name: found.name(),
+        bill: saved_bills::from_evaluation(&evaluation, Some(&found)),
+        installed: None,
+        supplier: publisher(found.publisher.as_str()),
+        shipment: Shipment::Release { root: evaluation.roots[0].clone(), found: found.into() },
+    })
+}
+
+fn packages_in(call: &Call, origin: &PackageOrigin, name: Option<&str>) -> Result<Vec<Subject>> {
+    if let PackageOrigin::Release(reference) = origin {
+        return Ok(vec![released(call, call.find_release(reference)?)?]);
+    }
+
+    let evaluation = Arc::new(call.evaluate_in(origin, name, Mode::Build)?);
+    let supplier = origin.is_set().then(|| set_supplier(call)).transpose()?;
     let subject = |root| Subject {
         name: label(root),
         bill: Bill::new(&evaluation.derivations, root),
@@ -150,22 +157,20 @@ pub fn first_made(call: &Call, urn: &str) -> u64 {
     })
 }
 
-/// Returns the contents of a package or of its installed program. Builds nothing.
-pub fn contents(
-    call: &Call,
-    project: &Project,
-    name: &str,
-    program: Option<Installed>,
-) -> Option<Contents> {
+/// Returns the contents of an installed program.
+pub fn installed_contents(call: &Call, name: &str, program: Installed) -> Option<Contents> {
     let reader = call.unattended().with_purpose(Purpose::Describe);
-    if let Some(program) = program {
-        return Some(installed(&reader, name, program).ok()?.bill.contents());
-    }
-    if let Ok([only]) = packages(&reader, project, Some(name)).as_deref() {
+    Some(installed(&reader, name, program).ok()?.bill.contents())
+}
+
+/// Returns the contents of a package. Builds nothing.
+pub(crate) fn contents(call: &Call, origin: &PackageOrigin, name: &str) -> Option<Contents> {
+    let reader = call.unattended().with_purpose(Purpose::Describe);
+    if let Ok([only]) = packages_in(&reader, origin, Some(name)).as_deref() {
         return Some(only.bill.contents());
     }
-    let name = reader.indexed(project, name).ok()??.name;
-    let (_, recorded) =
-        reader.evaluate(project, Some(&format!("{RECORDED}.{name:?}")), Mode::Json).ok()?;
-    serde_json::from_str(&recorded.json?).ok()
+
+    let name = reader.indexed(origin, name).ok()??.name;
+    let field = format!("{RECORDED}.{name:?}");
+    serde_json::from_str(&reader.evaluate_in(origin, Some(&field), Mode::Json).ok()?.json?).ok()
 }

@@ -1,6 +1,7 @@
 //! Searches and describes packages, without building any.
 
 mod describing;
+mod offered;
 mod searching;
 mod suggesting;
 
@@ -11,10 +12,10 @@ use eval::{About, Mode};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    describing::Supply,
+    describing::{Description, Supply},
     searching::{Match, group_packages, nearest_package},
 };
-use crate::machine::{Call, Cost, Error, Project, ProjectError, Result};
+use crate::machine::{Call, Cost, Error, PackageOrigin, ProjectError, Result};
 
 /// The attribute in which a set describes its packages.
 const INDEX: &str = "packageIndex";
@@ -47,19 +48,20 @@ fn declared_access<'d, D: serde::Deserializer<'d>>(from: D) -> Result<Access, D:
 
 impl Call {
     /// Returns the entries of a set, or nothing if it has no valid index.
-    pub(crate) fn index(&self, project: &Project) -> Result<BTreeMap<String, Entry>> {
-        match self.without_builds().evaluate(project, Some(INDEX), Mode::Json) {
+    pub(crate) fn index(&self, origin: &PackageOrigin) -> Result<BTreeMap<String, Entry>> {
+        if let PackageOrigin::Release(_) = origin {
+            return Ok([].into());
+        }
+
+        match self.without_builds().evaluate_in(origin, Some(INDEX), Mode::Json) {
             Err(Error::Eval(_) | Error::Project(ProjectError::NotFetched(_))) => Ok([].into()),
-            found => {
-                let (_, evaluation) = found?;
-                Ok(serde_json::from_str(&evaluation.json.unwrap_or_default()).unwrap_or_default())
-            }
+            found => Ok(serde_json::from_str(&found?.json.unwrap_or_default()).unwrap_or_default()),
         }
     }
 
     /// Returns the entry with this name or alias.
-    pub(crate) fn indexed(&self, project: &Project, attribute: &str) -> Result<Option<Entry>> {
-        let mut all = self.index(project)?.into_iter().map(|(name, entry)| Entry { name, ..entry });
+    pub(crate) fn indexed(&self, origin: &PackageOrigin, attribute: &str) -> Result<Option<Entry>> {
+        let mut all = self.index(origin)?.into_iter().map(|(name, entry)| Entry { name, ..entry });
         Ok(all.find(|entry| {
             entry.name == attribute || entry.aliases.iter().any(|alias| alias == attribute)
         }))

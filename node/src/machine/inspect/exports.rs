@@ -285,9 +285,10 @@ fn recipe(
     action: &ActionId,
 ) -> Option<JudgedPackage> {
     let judge = |call: &Call, attribute: Option<&str>| {
-        let (directory, evaluation) = call.evaluate(project, attribute, Mode::Build).ok()?;
+        let (origin, evaluation) = call.evaluate_name(project, attribute, Mode::Build).ok()?;
         let trust = call.judgement(store, None).ok()?;
-        let package = JudgedPackage::new(&trust, target.into(), directory, evaluation).ok()?;
+        let package =
+            JudgedPackage::new(&call.machine, &trust, target.into(), origin, evaluation).ok()?;
         package.step_with_action(action).is_some().then_some(package)
     };
     // The recipe of an installed program may read outputs that must be downloaded again.

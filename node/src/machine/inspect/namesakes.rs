@@ -21,7 +21,7 @@ use trust::roster::SELF;
 use super::divergence::{Build, Comparer};
 use crate::{
     machine::{
-        Call, Result,
+        Call, PackageOrigin, Result,
         votes::{listings, packages::JudgedPackage},
     },
     namesake::{Maker, Namesake},
@@ -66,9 +66,9 @@ impl Search<'_> {
             return Ok(Some(found));
         }
         // The members build the same set, so none of them has a reason for other inputs.
-        match self.call.group_tree(&package.directory) {
-            Some(_) => Ok(None),
-            None => self.at_peers(package, &voters),
+        match package.origin {
+            PackageOrigin::Group(_) => Ok(None),
+            _ => self.at_peers(package, &voters),
         }
     }
 

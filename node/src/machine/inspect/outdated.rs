@@ -1,12 +1,14 @@
 //! Finds the installed programs that an upgrade would change.
 
+use eval::Mode;
 use protocol::{id::NarHash, name::Name};
 use run::profile::{Installed, ProfileError};
 use serde::Serialize;
 
 use crate::machine::{
-    Call, Error, Event, Project, Result, Supply, package_name::PackageName,
-    release::by_name::OpenedRelease, results::lookup::program_output,
+    Call, Error, Event, PackageOrigin, Project, Result, Supply, inspect::catalogue::Description,
+    notice::Notice, package_name::PackageName, release::by_name::OpenedRelease,
+    results::lookup::program_output,
 };
 
 /// An installed program whose package has changed. The versions are equal if only its build has.
@@ -65,7 +67,8 @@ impl Call {
         Ok((found, is_complete))
     }
 
-    /// Returns `None` for a program from a release file, which has no later versions.
+    /// Returns `None` for a program from a release file, which has no later versions, and as
+    /// [`Call::current_package`] does.
     fn current(&self, program: &Installed) -> Result<Option<Current>> {
         let package = PackageName::from_installed(program)?;
         if let PackageName::ReleaseFile(_) = package {
@@ -75,21 +78,39 @@ impl Call {
             let version = Some(found.release().version.to_string());
             return Ok(Some(Current { version, output: Some(found.package()?.output.nar) }));
         }
-        self.current_package(&(&program.from).into(), &program.from.attribute).map(Some)
+
+        let attribute = &program.from.attribute;
+        let origin = self.resolve(&Project::from(&program.from), Some(attribute), Mode::Build)?;
+        self.current_package(&origin, attribute, program.version.as_ref())
     }
 
-    pub(crate) fn current_package(&self, project: &Project, attribute: &str) -> Result<Current> {
-        if let Some(accepted) = self.accepted_by_entries(project, attribute)? {
+    /// Returns `None` if the version is still the `installed` one, and only the set could show whether
+    /// its build has changed.
+    pub(crate) fn current_package(
+        &self,
+        origin: &PackageOrigin,
+        attribute: &str,
+        installed: Option<&Name>,
+    ) -> Result<Option<Current>> {
+        // Older catalogues have no descriptions, but their signed results suffice here.
+        if let Some(accepted) = self.accepted_by_entries(origin, attribute)? {
             let output = program_output(&accepted).map(|output| output.nar);
-            return Ok(Current { version: accepted.details.package.version, output });
+            return Ok(Some(Current { version: accepted.details.package.version, output }));
         }
 
-        let (entry, supply) = self.describe(project, attribute)?;
+        let Description { entry, supply, .. } = self.describe_in(origin, attribute)?;
         let output = match supply {
             Supply::Store { nar } | Supply::Download { nar, .. } => Some(nar),
             Supply::Build { .. } => None,
             Supply::Refused { reason } => return Err(std::io::Error::other(reason).into()),
         };
-        Ok(Current { version: entry.version, output })
+
+        let lacks_set = matches!(origin, PackageOrigin::Group(set) if !self.has_set_files(set));
+        if lacks_set && output.is_none() && entry.version.as_deref() == installed.map(Name::as_str)
+        {
+            self.machine.tell(Notice::AwaitsResults(attribute));
+            return Ok(None);
+        }
+        Ok(Some(Current { version: entry.version, output }))
     }
 }

@@ -10,7 +10,7 @@ use run::profile::{CURRENT, Installed};
 use store::{PrefixMatch, Store};
 
 use crate::machine::{
-    Call, Error, Project, Result,
+    Call, Error, PackageOrigin, Project, Result,
     error::extra::ExtraError,
     install::pinning,
     single_root,
@@ -18,6 +18,7 @@ use crate::machine::{
         listings::{self, Listing, Place},
         packages::JudgedPackage,
         producers::{self, Origin, Wanted},
+        programs::{self, SignedVerdict},
     },
 };
 
@@ -94,6 +95,38 @@ pub fn find(call: &Call, store: &Arc<Store>, project: &Project, text: &str) -> R
     find_command(text).filter(|_| !is_path).map_or(Err(error), |command| finder.file(&command))
 }
 
+/// Returns the verdict on a pinned or installed program by its signed results, if the call is offline
+/// and the store lacks its graph. The skipped votes would otherwise look like missing ones.
+pub fn offline_verdict(
+    call: &Call,
+    store: &Arc<Store>,
+    project: &Project,
+    text: &str,
+) -> Result<Option<SignedVerdict>> {
+    if !call.is_offline() || project.is_named() {
+        return Ok(None);
+    }
+
+    let quiet = call.unattended();
+    let place = match pinning::pinned(&quiet.machine, project, text)? {
+        Some(pinned) => Place::Pinned(pinned),
+        None if quiet.defines(project, Some(text))? => return Ok(None),
+        None => match pinning::started_by(&call.machine, text) {
+            Some(program) => Place::Installed(program),
+            None => return Ok(None),
+        },
+    };
+
+    let listing = Listing { name: text.into(), place };
+    let has_graph = call.offline_client().partial_feed(store)?.is_none()
+        && listings::judge(&quiet, &quiet.judgement(store, None)?, &listing)?
+            .is_some_and(|package| !package.evaluation.is_incomplete);
+    if has_graph {
+        return Ok(None);
+    }
+    programs::signed_verdict(&quiet, store, &listing)
+}
+
 struct Finder<'f> {
     call: &'f Call,
     store: &'f Arc<Store>,
@@ -106,9 +139,24 @@ impl Finder<'_> {
     }
 
     fn attribute(&self, project: &Project, attribute: &str) -> Result<Subject> {
-        let (directory, evaluation) = self.call.evaluate(project, Some(attribute), Mode::Build)?;
+        // With the set in the store, the choice of an earlier one rests on the full graph too.
+        if project.means_set()
+            && let Some(set) = self.call.current_set()?
+            && self.call.is_offered(&PackageOrigin::Group(set.clone()), attribute)? == Some(true)
+        {
+            self.call.set_tree(&set)?;
+        }
+
+        let (origin, evaluation) =
+            self.call.evaluate_name(project, Some(attribute), Mode::Build)?;
         let name = crate::machine::label(single_root(&evaluation, attribute)?);
-        Ok(Subject::Package(JudgedPackage::new(&self.trust()?, name, directory, evaluation)?))
+        Ok(Subject::Package(JudgedPackage::new(
+            &self.call.machine,
+            &self.trust()?,
+            name,
+            origin,
+            evaluation,
+        )?))
     }
 
     /// The subject is the installed output, which the package may no longer give.

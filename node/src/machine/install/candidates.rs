@@ -13,8 +13,8 @@ use run::profile::Selection;
 use tracing::debug;
 
 use crate::machine::{
-    AuthorLink, Call, Error, Found, InstallError, Project, Result, package_name::PackageName,
-    project::locating::foreign_root, release::by_name::OpenedRelease, single_root,
+    AuthorLink, Call, Error, Found, InstallError, PackageOrigin, Project, Result,
+    package_name::PackageName, release::by_name::OpenedRelease, single_root,
 };
 
 /// Maximum length of an installed program's description, in characters.
@@ -23,8 +23,7 @@ const DESCRIPTION_CHARS_MAX: usize = 200;
 /// A package that has been evaluated, but not built yet.
 pub(super) struct Candidate {
     pub(super) from: Selection,
-    /// The root directory of the project.
-    pub(super) directory: PathBuf,
+    pub(super) origin: PackageOrigin,
     /// An evaluation with exactly one root.
     pub(super) evaluation: Evaluation,
     pub(super) release: Option<Found>,
@@ -101,7 +100,7 @@ impl Call {
 
         Ok(Candidate {
             from,
-            directory: foreign_root().into(),
+            origin: found.origin(),
             evaluation: call.evaluate_release(&found, Mode::Build)?,
             release: Some(found),
             trusting: if let PackageName::Link(_) = package { Some(call) } else { None },
@@ -110,17 +109,24 @@ impl Call {
         })
     }
 
-    pub(super) fn project_candidate(&self, from: Selection) -> Result<Candidate> {
-        match self.candidate_from_entries(&from)? {
+    fn project_candidate(&self, from: Selection) -> Result<Candidate> {
+        let origin = self.resolve(&Project::from(&from), Some(&from.attribute), Mode::Build)?;
+        self.candidate_in(origin, from)
+    }
+
+    pub(super) fn candidate_in(&self, origin: PackageOrigin, from: Selection) -> Result<Candidate> {
+        match self.candidate_from_entries(&origin, &from)? {
             Some(candidate) => Ok(candidate),
-            None => self.evaluated_candidate(from),
+            None => self.evaluated_candidate(origin, from),
         }
     }
 
-    pub(super) fn evaluated_candidate(&self, from: Selection) -> Result<Candidate> {
-        let project = Project::from(&from);
-        let (directory, evaluation) =
-            self.evaluate(&project, Some(&from.attribute), Mode::Build)?;
+    pub(super) fn evaluated_candidate(
+        &self,
+        origin: PackageOrigin,
+        from: Selection,
+    ) -> Result<Candidate> {
+        let evaluation = self.evaluate_in(&origin, Some(&from.attribute), Mode::Build)?;
         single_root(&evaluation, &from.attribute).map_err(|error| {
             let packages = evaluation.roots.iter().map(|root| root.attribute.clone()).collect();
             InstallError::Several { packages, source: error.into() }
@@ -130,7 +136,7 @@ impl Call {
             if from.file.is_none() { self.implied(&evaluation.roots[0])? } else { Vec::new() };
         Ok(Candidate {
             from,
-            directory,
+            origin,
             evaluation,
             release: None,
             trusting: None,
@@ -158,10 +164,10 @@ impl Call {
     /// Returns the names of the settings files that a built-in package reads. If the package cannot
     /// be evaluated, returns no names, so that the user is asked about every file.
     fn builtin_settings(&self, attribute: &str) -> Result<Vec<String>> {
-        let project = Project::at(self.machine.builtin.files.in_cache(self.machine.cache())?);
+        let builtin = self.machine.builtin_origin()?;
         let field = format!("{attribute}.access.config");
-        let json = match self.evaluate(&project, Some(&field), Mode::Json) {
-            Ok((_, evaluation)) => evaluation.json,
+        let json = match self.evaluate_in(&builtin, Some(&field), Mode::Json) {
+            Ok(evaluation) => evaluation.json,
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(error) if error.is_missing() => None,
             Err(error) => {

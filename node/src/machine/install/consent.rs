@@ -12,6 +12,7 @@ use protocol::name::Name;
 use run::profile::Selection;
 
 use crate::{
+    compat::origins::Selected,
     machine::{Call, InstallPlan, Machine, Project, Result},
     tools::worktrees,
 };
@@ -42,8 +43,10 @@ impl Route<'_> {
         }
         // The directory of a set changes with each of its versions, so the approvals for all sets
         // are stored under the directory of the store.
-        let own = from.file.as_deref().filter(|file| !machine.is_set(file));
-        Ok(own.unwrap_or(machine.home()).real()?)
+        match machine.selected(from) {
+            Selected::Own(project) => Ok(project.real()?),
+            Selected::Default | Selected::Set => Ok(machine.home().real()?),
+        }
     }
 
     fn command(self, name: &Name, from: &Selection) -> Request {
@@ -110,7 +113,7 @@ impl Consent {
         // A user who types `jq` may mean the set's package, and not know that the project defines
         // `jq` too. If the project's `jq` gives a command with another name, the user is asked.
         for ((name, _), from) in plan.commands().zip(plan.selections()) {
-            let is_own = from.file.as_deref().is_some_and(|file| !call.machine.is_set(file));
+            let is_own = matches!(call.machine.selected(from), Selected::Own(_));
             let is_surprise = is_own
                 && !project.is_named()
                 && typed.contains(from.attribute.as_str())

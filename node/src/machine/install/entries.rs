@@ -13,7 +13,7 @@ use tracing::debug;
 use super::candidates::Candidate;
 use crate::{
     machine::{
-        BuildOptions, Call, Package, Project, Result, label,
+        BuildOptions, Call, Package, PackageOrigin, Result, label,
         results::{details, lookup::program_output},
     },
     realise::Event,
@@ -32,8 +32,12 @@ pub struct Downloaded {
 
 impl Call {
     /// Returns `None` unless the entries accept the package.
-    pub(super) fn candidate_from_entries(&self, from: &Selection) -> Result<Option<Candidate>> {
-        let Some(accepted) = self.accepted_by_entries(&from.into(), &from.attribute)? else {
+    pub(super) fn candidate_from_entries(
+        &self,
+        origin: &PackageOrigin,
+        from: &Selection,
+    ) -> Result<Option<Candidate>> {
+        let Some(accepted) = self.accepted_by_entries(origin, &from.attribute)? else {
             return Ok(None);
         };
         let Some(root) = details::to_root(&accepted.details, &from.attribute) else {
@@ -42,7 +46,7 @@ impl Call {
 
         Ok(Some(Candidate {
             from: from.clone(),
-            directory: self.set_place(&accepted.set),
+            origin: origin.clone(),
             implied: if from.file.is_none() { self.implied(&root)? } else { Vec::new() },
             evaluation: Evaluation { roots: vec![root], ..Evaluation::default() },
             release: None,
@@ -57,7 +61,7 @@ impl Call {
     #[doc(hidden)]
     pub fn download_by_entries(
         &self,
-        project: &Project,
+        origin: &PackageOrigin,
         attribute: &str,
         options: &BuildOptions,
     ) -> Result<Option<Downloaded>> {
@@ -65,7 +69,7 @@ impl Call {
             return Ok(None);
         }
 
-        let Some(accepted) = self.accepted_by_entries(project, attribute)? else { return Ok(None) };
+        let Some(accepted) = self.accepted_by_entries(origin, attribute)? else { return Ok(None) };
         let Some(root) = details::to_root(&accepted.details, attribute) else { return Ok(None) };
         let Some(output) = program_output(&accepted) else { return Ok(None) };
         let bill = match serde_json::from_value(accepted.details.bill.clone()) {

@@ -3,6 +3,7 @@
 use std::{fs::File, path::PathBuf, sync::Arc};
 
 use bom::bill::Bill;
+use eval::Mode;
 use eval::Root;
 use protocol::name::Name;
 use run::profile::{Installed, Programs, Switch};
@@ -68,9 +69,9 @@ impl Call {
         store: &Arc<Store>,
         building: &BuildOptions,
     ) -> Result<Package> {
-        let Candidate { directory, evaluation, release, .. } = candidate;
+        let Candidate { origin, evaluation, release, .. } = candidate;
         let Some(found) = release else {
-            return self.build_package(store, directory, evaluation, building);
+            return self.build_package_from(store, origin, evaluation, building);
         };
 
         let judged = self.judge_release(found, store, evaluation, None)?;
@@ -98,7 +99,7 @@ impl Call {
         // ignore that dissent, so the package is built instead.
         let no_substitute = building.no_substitute || found.file.is_some();
         let building = BuildOptions { no_substitute, ..building.clone() };
-        let package = self.build_package(store, directory, evaluation, &building)?;
+        let package = self.build_package_from(store, origin, evaluation, &building)?;
         found.check_output(package.nar)?;
         Ok(package)
     }
@@ -123,7 +124,7 @@ impl Call {
         let packages = candidates
             .values()
             .filter(|candidate| !candidate.is_from_entries)
-            .map(|candidate| (candidate.directory.as_path(), &candidate.evaluation));
+            .map(|candidate| (&candidate.origin, &candidate.evaluation));
         let announced = self.announce_builds(&store, packages, options);
 
         // An error does not say which package has caused it. If the other packages may go on, the
@@ -140,7 +141,7 @@ impl Call {
         let mut programs = Programs::new();
         for (name, candidate) in candidates {
             let from = candidate.from.clone();
-            let package = [(candidate.directory.as_path(), &candidate.evaluation)];
+            let package = [(&candidate.origin, &candidate.evaluation)];
             let announced = if is_announced || candidate.is_from_entries {
                 Ok(None)
             } else {
@@ -168,21 +169,20 @@ impl Call {
     ) -> Result<Supplied> {
         if candidate.is_from_entries {
             // A dissent may have arrived while the user was reading the plan.
-            let set = Project::at(&candidate.directory);
             if let Some(downloaded) =
-                self.download_by_entries(&set, &candidate.from.attribute, options)?
+                self.download_by_entries(&candidate.origin, &candidate.from.attribute, options)?
             {
                 let Downloaded { package, root, bill, trail, .. } = downloaded;
                 self.report_security_gaps(name, &bill);
                 return Ok(Supplied { package, root, bill, trail: Some(trail) });
             }
 
-            let evaluated = self.evaluated_candidate(candidate.from.clone())?;
-            let _node = self.announce_builds(
-                store,
-                [(evaluated.directory.as_path(), &evaluated.evaluation)],
-                options,
-            )?;
+            // An earlier set may now stand in, so the name is resolved again.
+            let from = candidate.from.clone();
+            let origin = self.resolve(&Project::from(&from), Some(&from.attribute), Mode::Build)?;
+            let evaluated = self.evaluated_candidate(origin, from)?;
+            let _node =
+                self.announce_builds(store, [(&evaluated.origin, &evaluated.evaluation)], options)?;
             return self.supply(store, name, &evaluated, options);
         }
 

@@ -2,8 +2,7 @@
 
 use crate::{
     machine::{
-        Call, Project, Result, error::extra::ExtraError, install::tool_sets::ToolSets,
-        notice::Notice,
+        Call, Result, error::extra::ExtraError, install::tool_sets::ToolSets, notice::Notice,
     },
     set_updates::{ChangeKind, PackageChange},
     tools::Tools,
@@ -29,8 +28,10 @@ pub fn find(call: &Call, tools: &Tools) -> Result<Vec<PackageChange>> {
             continue;
         }
 
-        let package = call.current_package(&Project::at(sets.directory(&current)?), name)?;
-        if package.differs_from(tool.version.as_ref(), tool.nar) {
+        let origin = sets.package_origin(&current)?;
+        if let Some(package) = call.current_package(&origin, name, tool.version.as_ref())?
+            && package.differs_from(tool.version.as_ref(), tool.nar)
+        {
             found.push(PackageChange {
                 name: name.clone(),
                 change: ChangeKind::Changed,

@@ -185,10 +185,10 @@ fn plan_missing_tools(
 
     while let Some(&(_, source)) = missing.first() {
         let names = missing.extract_if(.., |(_, other)| other.set.nar == source.set.nar);
-        let root = sets.directory(source)?;
+        let origin = sets.package_origin(source)?;
         let request = sets.request(&source.set)?;
         let names = names.map(|(name, _)| name);
-        call.plan_tools(&mut install, &root, names, request.is_none(), kept)?;
+        call.plan_tools(&mut install, &origin, names, request.is_none(), kept)?;
         set_requests.extend(request);
     }
 
@@ -203,7 +203,7 @@ fn kept_programs(call: &Call, sets: &ToolSets<'_>, tools: &Tools) -> Result<Prog
 
     let mut kept = Programs::new();
     for (nar, source) in BTreeMap::from_iter(sources) {
-        let root = sets.directory(source)?;
+        let root = call.machine.root_of(&sets.package_origin(source)?).expect("a set has files");
         for project in &projects {
             let earlier = profile.earlier_programs(project, &root)?;
             kept.extend(earlier.into_iter().filter(|(_, program)| {

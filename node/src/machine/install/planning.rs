@@ -10,7 +10,7 @@ use protocol::name::Name;
 use run::profile::{ProfileError, Programs, Selection};
 
 use crate::machine::{
-    AuthorLink, Call, Event, InstallError, Project, Result,
+    AuthorLink, Call, Event, InstallError, PackageOrigin, Project, Result,
     install::{
         candidates::{Candidate, Candidates, canonical, shorten},
         command_names,
@@ -18,7 +18,6 @@ use crate::machine::{
     },
     notice::{HiddenCommand, Notice},
     package_name::PackageName,
-    project::locating::foreign_root,
 };
 
 /// The programs to install.
@@ -155,26 +154,33 @@ impl Call {
         attribute: &str,
     ) -> Result<()> {
         let project = self.project_for_program(project, attribute)?;
-        self.refresh_for_released_project(&project)?;
-        if let Some(accepted) = self.accepted_by_entries(&project, attribute)? {
-            let set = self.set_place(&accepted.set);
+        let origin = self.resolve(&project, Some(attribute), Mode::Build)?;
+        if self.accepted_by_entries(&origin, attribute)?.is_some() {
+            let is_trusted = project.file.is_none();
             return self.plan_tools(
                 plan,
-                &set,
+                &origin,
                 [&attribute.into()],
-                project.file.is_none(),
+                is_trusted,
                 &Programs::new(),
             );
         }
 
-        let (directory, evaluation) = self.evaluate(&project, Some(attribute), Mode::Build)?;
-        let file = self.selected_file(&project, &directory)?;
+        let evaluation = self.evaluate_in(&origin, Some(attribute), Mode::Build)?;
+        // A signed release has no file, because its name is enough to find it again.
+        let file = match &origin {
+            PackageOrigin::Project(_) => Some(project.file.clone().unwrap_or(".".into())),
+            _ => self.machine.root_of(&origin),
+        };
         for Root { attribute, .. } in evaluation.roots {
             let root = project.root.clone();
             let package = PackageName::parse(&attribute, file.as_deref())?;
             let from = Selection { file: file.clone(), root, attribute, program: None };
-            let mut candidate = self.candidate(from, &package)?;
-            if project.file.is_none() && self.machine.is_set(&directory) {
+            let mut candidate = match &origin {
+                PackageOrigin::Release(_) => self.candidate(from, &package)?,
+                _ => self.candidate_in(origin.clone(), from)?,
+            };
+            if project.file.is_none() && origin.is_set() {
                 candidate.implied = self.implied(candidate.root())?;
             }
 
@@ -184,31 +190,23 @@ impl Call {
         Ok(())
     }
 
-    /// Returns the [`Selection::file`] for packages that [`Call::evaluate`] has found in
-    /// `directory`. A signed release has no file, because its name is enough to find it again.
-    fn selected_file(&self, project: &Project, directory: &Path) -> Result<Option<PathBuf>> {
-        if self.group_tree(directory).is_some() {
-            return Ok(Some(directory.into()));
-        }
-        if directory == foreign_root() {
-            return Ok(None);
-        }
-        Ok(Some(self.project_path(project, false)?))
-    }
-
     /// Adds packages of one set to a plan. Fails if a command has the name of a program in `kept`.
     /// Unless the set `is_trusted`, even the usual settings files of a package need an approval.
     pub(super) fn plan_tools<'a>(
         &self,
         plan: &mut InstallPlan,
-        set: &Path,
+        set: &PackageOrigin,
         attributes: impl IntoIterator<Item = &'a String>,
         is_trusted: bool,
         kept: &Programs,
     ) -> Result<()> {
         for attribute in attributes.into_iter().cloned() {
-            let from = Selection { file: Some(set.into()), root: None, attribute, program: None };
-            let mut candidate = self.project_candidate(from)?;
+            let from =
+                Selection { file: self.machine.root_of(set), root: None, attribute, program: None };
+            if let PackageOrigin::Group(set) = set {
+                self.check_offered(set, &from.attribute)?;
+            }
+            let mut candidate = self.candidate_in(set.clone(), from)?;
             if is_trusted {
                 candidate.implied = self.implied(candidate.root())?;
             }

@@ -1,9 +1,6 @@
 //! Gets the output that contains a program, and compiles the program to machine code.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{path::PathBuf, sync::Arc};
 
 use eval::Evaluation;
 use exec::{Limits, Modules};
@@ -13,8 +10,8 @@ use store::{Archive, Store};
 use trust::verdict::Outcome;
 
 use crate::machine::{
-    BuildOptions, Call, Event, PackageError, Project, Reach, Result, choose_output, label,
-    single_root,
+    BuildOptions, Call, Event, PackageError, PackageOrigin, Project, Reach, Result, choose_output,
+    label, single_root,
 };
 
 /// An output that should contain a program.
@@ -41,16 +38,17 @@ pub struct Compiled {
 
 impl Call {
     /// Downloads or builds the only root of an evaluation.
-    pub fn build_package(
+    #[doc(hidden)]
+    pub fn build_package_from(
         &self,
         store: &Arc<Store>,
-        directory: &Path,
+        origin: &PackageOrigin,
         evaluation: &Evaluation,
         options: &BuildOptions,
     ) -> Result<Package> {
         let root = single_root(evaluation, "")?;
         let label = label(root);
-        let realised = self.download_or_build(store, directory, evaluation, options)?;
+        let realised = self.download_or_build(store, origin, evaluation, options)?;
 
         let outputs = realised.roots.get(&root.derivation).map(|(_, outputs)| outputs);
         let nar = choose_output(outputs.unwrap_or(&Outputs::new()), root.output.as_ref())?;

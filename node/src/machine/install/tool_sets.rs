@@ -1,6 +1,6 @@
 //! Chooses the package set from which a tool is pinned, and decides which sets the user trusts.
 
-use std::{cell::OnceCell, path::PathBuf};
+use std::cell::OnceCell;
 
 use eval::Mode;
 use local::{builtin::unpack_released, tree::Tree};
@@ -10,11 +10,11 @@ use trust::{date::Day, group::Document};
 
 use crate::{
     machine::{
-        Call, Error, Project, Result,
+        Call, Error, PackageOrigin, Result,
         error::extra::{ExtraError, KnownVersions},
         group::updates::waiting_set,
+        origin::BuildFile,
     },
-    release::PROJECT,
     sets::{self, Origin, Pin},
     tools::Source,
 };
@@ -57,16 +57,16 @@ impl<'c> ToolSets<'c> {
         Ok(())
     }
 
-    /// Returns the project directory of a set. A set with a catalogue is downloaded only when it is
+    /// Returns the origin of a set's tools. A set with a catalogue is downloaded only when it is
     /// evaluated, and any other one at once.
-    pub(crate) fn directory(&self, source: &Source) -> Result<PathBuf> {
-        let place = self.call.set_place(&source.set.nar);
+    pub(crate) fn package_origin(&self, source: &Source) -> Result<PackageOrigin> {
+        let delivered = || self.call.group_set(|set| set.nar == source.set.nar);
         if self.is_of_own_group(source) && self.group.as_ref().is_some_and(Document::has_results) {
             // The set may be older than this store's membership. The search then downloads the
-            // earlier versions of the group, in which `set_at` finds the set.
+            // earlier versions of the group, which list it.
             self.find_delivered(|set| Ok(set.nar == source.set.nar))?;
-            if self.call.set_at(&place)?.is_some_and(|set| set.catalogue().is_some()) {
-                return Ok(place);
+            if let Some(set) = delivered()?.filter(|set| set.catalogue().is_some()) {
+                return Ok(PackageOrigin::Group(set));
             }
         }
 
@@ -74,7 +74,10 @@ impl<'c> ToolSets<'c> {
             Err(_) if self.is_of_other_group(source) => return Err(ExtraError::OtherGroup.into()),
             tree => tree?.path,
         };
-        Ok(if sets::is_source_tree(&tree) { tree.join(PROJECT) } else { tree })
+        if !sets::is_source_tree(&tree) {
+            return Ok(PackageOrigin::Pinned(BuildFile::in_directory(tree)));
+        }
+        Ok(delivered()?.map_or(PackageOrigin::Undelivered(tree), PackageOrigin::Group))
     }
 
     /// Returns the set of the group, or else the built-in one.
@@ -114,15 +117,12 @@ impl<'c> ToolSets<'c> {
 
     /// Returns `false` if a set has no such attribute.
     pub(crate) fn has(&self, source: &Source, name: &str) -> Result<bool> {
-        let directory = self.directory(source)?;
-        if let Some(set) = self.call.set_at(&directory)?
-            && self.call.offer(&set, name)?.is_some()
-        {
-            return Ok(true);
+        let origin = self.package_origin(source)?;
+        if let Some(is_offered) = self.call.is_offered(&origin, name)? {
+            return Ok(is_offered);
         }
 
-        let project = Project::at(directory);
-        match self.call.without_builds().evaluate(&project, Some(name), Mode::List) {
+        match self.call.without_builds().evaluate_in(&origin, Some(name), Mode::List) {
             Err(Error::Interrupted) => Err(Error::Interrupted),
             // The evaluation for the build reports any other error.
             listed => Ok(!listed.is_err_and(|error| error.is_missing())),
@@ -210,7 +210,7 @@ impl<'c> ToolSets<'c> {
     }
 
     fn version_in(&self, source: &Source, name: &str) -> Result<Option<String>> {
-        let mut versions = self.call.versions(&self.directory(source)?, &[name.into()])?;
+        let mut versions = self.call.versions(&self.package_origin(source)?, &[name.into()])?;
         Ok(versions.remove(name).flatten())
     }
 

@@ -1,6 +1,6 @@
 //! Evaluates projects.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::collections::BTreeSet;
 
 use eval::{Evaluation, Mode, Root};
 use local::source;
@@ -9,72 +9,100 @@ use store::{LookupError, Store};
 use trust::resolve::ResolveError;
 
 use crate::machine::{
-    Call, Machine, Project, ProjectError, Result,
-    package_name::PackageName,
-    project::{cargo_settings, locating::foreign_root},
+    Call, Machine, PackageOrigin, Project, ProjectError, Result, project::cargo_settings,
     purpose::Purpose,
 };
 
+#[doc(hidden)]
 impl Call {
-    /// Evaluates an attribute of the project, or a release such as `alice/tally`. Also returns the
-    /// project's root directory, which is empty for a release.
-    pub fn evaluate(
+    /// Evaluates an attribute of the project, or a release such as `alice/tally`.
+    pub fn evaluate_name(
         &self,
         project: &Project,
-        attribute: Option<&str>,
+        name: Option<&str>,
         mode: Mode,
-    ) -> Result<(PathBuf, Evaluation)> {
-        // The commit belongs to the user's project. On its way, a command also evaluates files in the
-        // cache, such as a set with a missing tool, and Git knows nothing of those.
-        let is_in_cache = project.file.as_deref().is_some_and(|file| self.machine.is_set(file));
-        if is_in_cache && self.request.commit.is_some() {
-            return self.with_commit(None).evaluate(project, attribute, mode);
+    ) -> Result<(PackageOrigin, Evaluation)> {
+        let origin = self.resolve(project, name, mode)?;
+        let evaluation = self.evaluate_in(&origin, name, mode)?;
+        Ok((origin, evaluation))
+    }
+
+    /// Evaluates a name that [`Call::resolve`] has resolved.
+    pub fn evaluate_in(
+        &self,
+        origin: &PackageOrigin,
+        name: Option<&str>,
+        mode: Mode,
+    ) -> Result<Evaluation> {
+        if let PackageOrigin::Release(reference) = origin {
+            return self.evaluate_release(&self.find_release(reference)?, mode);
         }
 
-        if let Some(text) = attribute
-            && let Ok(package) = PackageName::parse(text, project.file.as_deref())
-            && let Some(reference) = package.as_release()
-            && !self.defines(project, attribute)?
-        {
-            return Ok((
-                foreign_root().into(),
-                self.evaluate_release(&self.find_release(&reference)?, mode)?,
-            ));
-        }
-        let request = self.request(project, None, attribute, mode)?;
-        let evaluation = self.evaluate_request(&request).map_err(|error| match attribute {
-            Some(name)
-                if mode == Mode::Build && error.is_missing() && self.is_from_set(&request.root) =>
-            {
-                self.unknown_package(&request.root, name, error)
+        let mut request = self.request_in(origin, None, name, mode)?;
+        let evaluation = self.run_evaluation(origin, &mut request).map_err(|error| match name {
+            Some(name) if mode == Mode::Build && error.is_missing() && origin.is_set() => {
+                self.unknown_package(origin, name, error)
             }
             _ => error,
         })?;
         if self.request.purpose == Purpose::Build && crate::template::is_cargo(&request.root) {
             cargo_settings::report_ignored(&self.machine, &request.root, &evaluation);
         }
-        Ok((request.root, evaluation))
+        Ok(evaluation)
     }
 
-    /// Evaluates several attributes of the project for a build. Returns the root directory, and one
-    /// evaluation with all packages. The directory is empty if there is a release among them.
-    pub fn evaluate_all(
+    /// Like [`Call::evaluate_name`], with one evaluation for all names.
+    pub fn evaluate_names(
         &self,
         project: &Project,
-        attributes: &[String],
+        names: &[String],
         mode: Mode,
-    ) -> Result<(PathBuf, Evaluation)> {
-        let mut roots = BTreeSet::new();
+    ) -> Result<(PackageOrigin, Evaluation)> {
+        let resolved = self.resolve_all(project, names, mode)?;
+        Ok((common_origin(&resolved), self.evaluate_resolved(&resolved, mode)?))
+    }
+}
+
+/// A name with its origin.
+pub(crate) struct Resolved<'r> {
+    pub(crate) name: &'r str,
+    pub(crate) origin: PackageOrigin,
+}
+
+/// Returns the origin for one build of several names. A release among them must not be shared as a
+/// part of the project.
+pub(crate) fn common_origin(names: &[Resolved<'_>]) -> PackageOrigin {
+    let release = names.iter().find(|name| matches!(name.origin, PackageOrigin::Release(_)));
+    release.or(names.first()).map_or(PackageOrigin::Detached, |name| name.origin.clone())
+}
+
+impl Call {
+    pub(crate) fn resolve_all<'n>(
+        &self,
+        project: &Project,
+        names: &'n [String],
+        mode: Mode,
+    ) -> Result<Vec<Resolved<'n>>> {
+        let resolve = |name: &'n String| {
+            Ok(Resolved { name, origin: self.resolve(project, Some(name), mode)? })
+        };
+        names.iter().map(resolve).collect()
+    }
+
+    pub(crate) fn evaluate_resolved(
+        &self,
+        names: &[Resolved<'_>],
+        mode: Mode,
+    ) -> Result<Evaluation> {
         let mut all = Evaluation::default();
-        for attribute in attributes {
-            let (root, evaluation) = self.evaluate(project, Some(attribute), mode)?;
-            roots.insert(root);
+        for Resolved { name, origin } in names {
+            let evaluation = self.evaluate_in(origin, Some(name), mode)?;
             all.roots.extend(evaluation.roots);
             all.derivations.merge(evaluation.derivations);
             all.sources.extend(evaluation.sources);
             all.uses.extend(evaluation.uses);
         }
-        Ok((roots.pop_first().unwrap_or_default(), all))
+        Ok(all)
     }
 }
 

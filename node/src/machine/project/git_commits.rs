@@ -9,7 +9,7 @@ use platform::paths::Real as _;
 
 use crate::{
     archives::files,
-    machine::{Call, Error, Result, notice::Notice, purpose::Authorship},
+    machine::{Call, Error, PackageOrigin, Result, notice::Notice, purpose::Authorship},
 };
 
 impl Call {
@@ -53,6 +53,7 @@ impl Call {
     /// Adds the commit that an evaluation lacks to its request. Returns any other error.
     pub(super) fn supply_commit(
         &self,
+        origin: &PackageOrigin,
         request: &mut Request,
         error: eval::EvalError,
     ) -> Result<()> {
@@ -60,7 +61,7 @@ impl Call {
             Wanted::from_error(&error).filter(|wanted| !request.sets.contains_key(&wanted.key()));
         let wanted = wanted.ok_or(Error::Eval(error))?;
         let may_read_private = match self.request.authorship {
-            Authorship::Own => !self.is_from_set(&request.root),
+            Authorship::Own => matches!(origin, PackageOrigin::Project(_)),
             Authorship::Foreign(_) => false,
             Authorship::Confidant(_) => true,
         };

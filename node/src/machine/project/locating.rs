@@ -13,8 +13,11 @@ use trust::group::PackageSet;
 
 use crate::{
     machine::{
-        Call, Error, Event, Machine, ProjectError, Result, error::extra::ExtraError,
-        notice::Notice, package_name::PackageName,
+        Call, Error, Event, Machine, ProjectError, Result,
+        error::extra::ExtraError,
+        notice::Notice,
+        origin::{BuildFile, PackageOrigin, selected},
+        package_name::PackageName,
     },
     release, sets,
 };
@@ -50,12 +53,6 @@ impl Project {
     pub fn is_named(&self) -> bool {
         self.file.is_some() || self.root.is_some() || self.builtin
     }
-}
-
-/// Returns the root that stands for code which is no project of the user's, such as a release. No
-/// setting covers it, and it is no package set.
-pub(crate) fn foreign_root() -> &'static Path {
-    Path::new("")
 }
 
 impl From<&Selection> for Project {
@@ -103,49 +100,13 @@ impl Call {
         if first.is_empty() || first.contains('/') {
             return Ok(false);
         }
-        if let Some(set) = self.set_of_project(&Project::builtin())?
-            && self.offer(&set, first)?.is_some()
-        {
-            return Ok(true);
-        }
-        let listed = self.request(&Project::builtin(), None, Some(first), Mode::List)?;
-        succeeded(self.evaluate_request(&listed))
-    }
 
-    /// Returns the file or directory to evaluate. `is_everything` is `true` for a request to build
-    /// all packages. Such a request never falls back to the built-in packages.
-    pub(crate) fn project_path(&self, project: &Project, is_everything: bool) -> Result<PathBuf> {
-        if let Some(file) = &project.file {
-            // A program that has come from the members' entries names a set that was never downloaded.
-            if !file.exists()
-                && let Some(set) = self.set_at(file)?
-            {
-                return self.set_directory(&set);
-            }
-            return Ok(file.clone());
+        let origin = self.locate(&Project::builtin(), false)?;
+        if let Some(is_offered) = self.is_offered(&origin, first)? {
+            return Ok(is_offered);
         }
-        if !project.builtin && (has_build_file()? || is_everything || project.root.is_some()) {
-            return Ok(".".into());
-        }
-        self.machine.create_home()?;
-        if let Some(set) = self.current_set()? {
-            return self.set_directory(&set);
-        }
-        self.machine
-            .builtin
-            .files
-            .in_cache(self.machine.cache())
-            .map_err(|error| ProjectError::Builtin(error).into())
-    }
-
-    /// Returns the set of the group that a project stands for, if any. Does not download the set.
-    pub(crate) fn set_of_project(&self, project: &Project) -> Result<Option<PackageSet>> {
-        match &project.file {
-            _ if project.root.is_some() => Ok(None),
-            Some(file) => self.set_at(file),
-            None if !project.builtin && has_build_file()? => Ok(None),
-            None => self.current_set(),
-        }
+        let mut listed = self.request_in(&origin, None, Some(first), Mode::List)?;
+        succeeded(self.run_evaluation(&origin, &mut listed))
     }
 
     /// Returns the set that the group's users take now. After a split, nobody knows which that is.
@@ -157,42 +118,44 @@ impl Call {
         Ok(Some(group.packages(attest::now()).clone()))
     }
 
-    /// Returns the canonical root directory, and the file to evaluate relative to it.
-    pub(crate) fn locate(
-        &self,
-        project: &Project,
-        is_everything: bool,
-    ) -> Result<(PathBuf, PathBuf)> {
-        let canonical = |path: &Path| {
-            path.real().map_err(|source| ProjectError::Unreadable { path: path.into(), source })
-        };
-        let mut file = canonical(&self.project_path(project, is_everything)?)?;
-        if file.is_dir() {
-            file = canonical(&file.join(BUILD_FILE))?;
+    /// Returns the origin of a project's packages. `is_everything` is `true` for a request to build
+    /// all packages. Such a request never falls back to the built-in packages.
+    pub(crate) fn locate(&self, project: &Project, is_everything: bool) -> Result<PackageOrigin> {
+        // A pin names a set by its directory, which exists only once the set has been evaluated.
+        if let (Some(file), None) = (&project.file, &project.root)
+            && let Some(set) = self.set_in_cache(file)?
+        {
+            return Ok(set);
         }
-        let root = match &project.root {
-            Some(root) => canonical(root)?,
-            None => file.parent().unwrap_or(Path::new("/")).to_owned(),
-        };
-        let Ok(relative) = file.strip_prefix(&root) else {
-            return Err(ProjectError::OutsideRoot { file, root }.into());
-        };
-        let root = match &self.request.commit {
-            Some(revision) if self.machine.is_set(&root) => {
-                return Err(
-                    crate::machine::error::extra::ExtraError::NoCommit(revision.clone()).into()
-                );
+
+        let path = match &project.file {
+            Some(file) => file,
+            None if !project.builtin
+                && (has_build_file()? || is_everything || project.root.is_some()) =>
+            {
+                Path::new(".")
             }
-            Some(revision) => self.committed_root(&root, relative, revision)?,
-            None => root,
+            None => return self.default_set(),
         };
-        Ok((root, platform::paths::with_slashes(relative).into()))
+
+        let BuildFile { mut root, file } = find_build_file(path, project.root.as_deref())?;
+        if let Some(revision) = &self.request.commit {
+            root = self.committed_root(&root, &file, revision)?;
+        }
+        Ok(PackageOrigin::Project(BuildFile { root, file }))
     }
 
-    /// Returns `true` if the packages in `root` are those of a set. The files of a commit lie in the
-    /// cache like a set's, but are as much the user's own as those of a checkout.
-    pub(crate) fn is_from_set(&self, root: &Path) -> bool {
-        self.request.commit.is_none() && self.machine.is_set(root)
+    /// Returns the group's current set, or else the built-in one.
+    fn default_set(&self) -> Result<PackageOrigin> {
+        if let Some(revision) = &self.request.commit {
+            return Err(ExtraError::NoCommit(revision.clone()).into());
+        }
+
+        self.machine.create_home()?;
+        match self.current_set()? {
+            Some(set) => Ok(PackageOrigin::Group(set)),
+            None => self.machine.builtin_origin(),
+        }
     }
 
     /// Returns the root directory, for a command that changes or publishes the whole project.
@@ -203,7 +166,8 @@ impl Call {
         if !project.is_named() && !has_build_file()? {
             return Err(ExtraError::NoProject.into());
         }
-        Ok(self.locate(project, true)?.0)
+        let origin = self.locate(project, true)?;
+        Ok(origin.project_root().ok_or(ProjectError::NotOwn)?.into())
     }
 
     /// Returns the request that evaluates an attribute. Downloads missing package sets. `pins`
@@ -215,21 +179,32 @@ impl Call {
         attribute: Option<&str>,
         mode: Mode,
     ) -> Result<Request> {
-        self.refresh_for_released_project(project)?;
+        self.request_in(&self.resolve_attribute(project, attribute, mode)?, pins, attribute, mode)
+    }
 
-        // An empty attribute and `.` both mean the top-level value of the file.
-        let attribute = attribute.filter(|text| !matches!(*text, "" | ".")).map(str::to_owned);
-        let (mut root, file) = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
-        if let Some(attribute) = &attribute
-            && mode == Mode::Build
-            && project.file.is_none()
-            && self.group_tree(&root).is_some()
-        {
-            root = self.set_with_accepted(&root, attribute)?;
-        }
-        if let Some(tree) = self.group_tree(&root) {
-            return Ok(Request { attribute, ..release::request_at(tree, "", mode)? });
-        }
+    /// Like [`Call::request`], for an origin with a build file.
+    pub(crate) fn request_in(
+        &self,
+        origin: &PackageOrigin,
+        pins: Option<sets::Pins>,
+        attribute: Option<&str>,
+        mode: Mode,
+    ) -> Result<Request> {
+        let attribute = selected(attribute).map(str::to_owned);
+        let in_tree = |tree: &Path| {
+            Ok(Request { attribute: attribute.clone(), ..release::request_at(tree, "", mode)? })
+        };
+        let BuildFile { root, file } = match origin {
+            PackageOrigin::Project(files)
+            | PackageOrigin::Builtin(files)
+            | PackageOrigin::Pinned(files) => files.clone(),
+            PackageOrigin::Group(set) => return in_tree(&self.set_tree(set)?),
+            PackageOrigin::Undelivered(tree) => return in_tree(tree),
+            PackageOrigin::Release(_) | PackageOrigin::Detached => {
+                return Err(ExtraError::NoProject.into());
+            }
+        };
+
         let pins = pins.map_or_else(|| sets::read(&root), Ok)?;
         let sets = sets::directories(&root, pins, |name, pin| self.pinned_set(name, pin))?;
         Ok(Request { root, sets, outlines: None, file, attribute, mode })
@@ -238,7 +213,7 @@ impl Call {
     /// Returns `true` if the build file in the current directory has an attribute that is named
     /// like a release. The project cannot shadow a release without a warning.
     pub(crate) fn defines(&self, project: &Project, attribute: Option<&str>) -> Result<bool> {
-        let list = || self.evaluate_request(&self.request(project, None, attribute, Mode::List)?);
+        let list = || self.evaluate_in(&self.locate(project, false)?, attribute, Mode::List);
         let is_defined =
             !project.builtin && has_build_file().unwrap_or(false) && succeeded(list())?;
         if let Some(name) = attribute.filter(|_| is_defined) {
@@ -284,10 +259,31 @@ impl Call {
 }
 
 impl Machine {
-    /// Returns `true` for the root of a package set, whose files the user does not see.
-    pub(crate) fn is_set(&self, root: &Path) -> bool {
-        self.cache().has_tree_with(root)
+    /// Returns the built-in packages, even if the set of a group replaces them.
+    pub(crate) fn builtin_origin(&self) -> Result<PackageOrigin> {
+        let root = self.builtin.files.in_cache(self.cache()).map_err(ProjectError::Builtin)?;
+        Ok(PackageOrigin::Builtin(BuildFile::in_directory(root)))
     }
+}
+
+/// Returns the build file that is at `path`, or in that directory.
+fn find_build_file(path: &Path, root: Option<&Path>) -> Result<BuildFile> {
+    let canonical = |path: &Path| {
+        path.real().map_err(|source| ProjectError::Unreadable { path: path.into(), source })
+    };
+    let mut file = canonical(path)?;
+    if file.is_dir() {
+        file = canonical(&file.join(BUILD_FILE))?;
+    }
+
+    let root = match root {
+        Some(root) => canonical(root)?,
+        None => file.parent().unwrap_or(Path::new("/")).to_owned(),
+    };
+    let Ok(relative) = file.strip_prefix(&root) else {
+        return Err(ProjectError::OutsideRoot { file, root }.into());
+    };
+    Ok(BuildFile { file: platform::paths::with_slashes(relative).into(), root })
 }
 
 /// Returns `true` if the current directory has a build file. Fails if another user created the

@@ -14,7 +14,7 @@ use trust::resolve::Resolution;
 
 use crate::{
     machine::{
-        Call, Event, Machine, ProjectError, ReleaseError, Result, notice::Notice,
+        Call, Event, Machine, PackageOrigin, ProjectError, ReleaseError, Result, notice::Notice,
         project::evaluation::roots,
     },
     release,
@@ -25,13 +25,13 @@ use crate::{
 pub(crate) const ROUNDS_MAX: usize = 256;
 
 impl Call {
-    /// Evaluates a request. The sources in the result have absolute paths.
-    pub fn evaluate_request(&self, request: &Request) -> Result<Evaluation> {
-        self.evaluate_with_commits(&mut request.clone())
-    }
-
-    /// Like [`Call::evaluate_request`], and leaves the Git dependencies among the request's sets.
-    pub(crate) fn evaluate_with_commits(&self, request: &mut Request) -> Result<Evaluation> {
+    /// Evaluates a request, and leaves the Git dependencies among its sets. The sources in the result
+    /// have absolute paths.
+    pub(crate) fn run_evaluation(
+        &self,
+        origin: &PackageOrigin,
+        request: &mut Request,
+    ) -> Result<Evaluation> {
         let trace = |line: &str| match eval::warning::from_trace(line) {
             Some(text) => self.machine.tell(Notice::FromBuildFile(text)),
             None => self.machine.notify(Event::Trace(line)),
@@ -51,7 +51,7 @@ impl Call {
             ) {
                 Ok(evaluation) => evaluation,
                 Err(error) => {
-                    self.supply_commit(request, error)?;
+                    self.supply_commit(origin, request, error)?;
                     continue;
                 }
             };
@@ -70,13 +70,13 @@ impl Call {
             if !outdated.is_empty() {
                 outdated.iter().try_for_each(|read| read.forget(&answers))?;
             } else if let Some(failure) = evaluation.derivations.reads.failure.take() {
-                self.supply_commit(request, *failure)?;
+                self.supply_commit(origin, request, *failure)?;
             } else if !evaluation.is_incomplete {
                 return Ok(evaluation);
             } else if !self.request.purpose.may_build() {
                 return Err(ProjectError::NotFetched(evaluation.into()).into());
             } else {
-                let read = self.build_for_evaluation(store, &request.root, &evaluation)?;
+                let read = self.build_for_evaluation(store, origin, &evaluation)?;
                 let outputs =
                     read.realised.roots.iter().map(|(id, (_, outputs))| (*id, outputs)).collect();
                 self.machine.save_answers(store, &evaluation, &outputs, read.has_votes)?;

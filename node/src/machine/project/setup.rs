@@ -22,7 +22,7 @@ use serde_json::json;
 use self::snapshot::Snapshot;
 pub use crate::setup::{Product, Reason, Remark, Setup};
 use crate::{
-    machine::{Call, Error, Result, purpose::Purpose},
+    machine::{Call, Error, PackageOrigin, Result, purpose::Purpose},
     template::{self, Kind},
 };
 
@@ -130,8 +130,9 @@ fn is_repository(directory: &Path) -> bool {
 /// Fails if the build function refuses the project before it needs a download. If it only asks for a
 /// field, the user needs the build file to put that in, and gets a remark instead.
 fn check_refusal(call: &Call, directory: &Path, setup: &Setup) -> Result<Option<Remark>> {
-    let trial =
-        call.with_purpose(Purpose::Describe).evaluate_request(&request(call, directory, setup)?);
+    let trial = call
+        .with_purpose(Purpose::Describe)
+        .run_evaluation(&PackageOrigin::Detached, &mut request(call, directory, setup)?);
     let Err(Error::Eval(refusal)) = trial else { return Ok(None) };
 
     let cause = refusal.fault.to_string();

@@ -8,7 +8,7 @@ use local::ignored;
 use platform::paths::{Real as _, with_slashes};
 
 use crate::{
-    machine::{Call, Result, error::extra::ExtraError},
+    machine::{Call, PackageOrigin, Result, error::extra::ExtraError},
     sets::LOCK_FILE,
 };
 
@@ -37,12 +37,16 @@ impl Call {
     }
 
     /// Returns the files that an evaluation has used, and that are not as in the current commit.
-    /// Their paths begin at `root`.
+    /// Their paths begin at the project's root.
     #[doc(hidden)]
-    pub fn uncommitted_inputs(&self, root: &Path, evaluation: &Evaluation) -> Vec<PathBuf> {
-        if root.is_relative() || self.machine.is_set(root) {
+    pub fn uncommitted_inputs(
+        &self,
+        origin: &PackageOrigin,
+        evaluation: &Evaluation,
+    ) -> Vec<PathBuf> {
+        let Some(root) = origin.project_root().filter(|_| self.request.commit.is_none()) else {
             return Vec::new();
-        }
+        };
         let Some(changed) = ignored::repository(root).and_then(ignored::git::uncommitted) else {
             return Vec::new();
         };

@@ -136,8 +136,9 @@ impl Call {
         if unknown.is_empty() && !names.is_empty() {
             return Ok(Vec::new());
         }
-        let request = self.request(project, Some(pins), None, Mode::Build)?;
-        let mut found = match self.evaluate_request(&request) {
+        let origin = self.locate(project, true)?;
+        let request = self.request_in(&origin, Some(pins), None, Mode::Build)?;
+        let mut found = match self.run_evaluation(&origin, &mut request.clone()) {
             Ok(evaluation) => fetches::find(&request, &evaluation),
             Err(error) if error.is_missing() => Vec::new(),
             Err(error) => return Err(SetError::Evaluation(error.into()).into()),

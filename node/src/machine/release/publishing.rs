@@ -21,8 +21,8 @@ use trust::roster::SELF;
 
 use crate::{
     machine::{
-        Allowed, BuildOptions, Call, Error, Project, PublishError, Reach, Result,
-        project::locating::foreign_root, single_root,
+        Allowed, BuildOptions, Call, Error, PackageOrigin, Project, PublishError, Reach, Result,
+        single_root,
     },
     release,
     sets::{self, Origin},
@@ -72,17 +72,20 @@ impl Call {
 
     /// Drafts a package with the files that its evaluation uses.
     pub fn draft_package(&self, project: &Project, attribute: &str) -> Result<Draft> {
-        let mut request = self.request(project, None, Some(attribute), Mode::Build)?;
+        let origin = self.resolve_attribute(project, Some(attribute), Mode::Build)?;
+        let mut request = self.request_in(&origin, None, Some(attribute), Mode::Build)?;
         if request.file != Path::new(BUILD_FILE) {
             return Err(PublishError::NotBuildFile(request.file).into());
         }
         // A release rests on this machine's builds alone.
         let local = self.with(|request| request.reading.no_substitute = true);
-        let original = local.evaluate_with_commits(&mut request)?;
+        let original = local.run_evaluation(&origin, &mut request)?;
         let root = single_root(&original, attribute)?;
         let source = release::collect(self.machine.cache(), &request, &original.uses)?;
-        let copy =
-            local.evaluate_request(&release::request(&source, &root.attribute, Mode::Build)?);
+        let copy = local.run_evaluation(
+            &PackageOrigin::Detached,
+            &mut release::request(&source, &root.attribute, Mode::Build)?,
+        );
         match copy {
             Ok(copy) if copy.roots == original.roots => Ok(Draft {
                 name: root.name.clone(),
@@ -152,9 +155,11 @@ impl Call {
         if let Content::Package { copy: evaluation, .. } = &draft.content {
             // The first build is private, so that a failure shares nothing.
             let mut building = BuildOptions { no_substitute: true, ..BuildOptions::default() };
-            self.build_package(store, foreign_root(), evaluation, &building)?;
+            self.build_package_from(store, &PackageOrigin::Detached, evaluation, &building)?;
             building.share = true;
-            let nar = self.build_package(store, foreign_root(), evaluation, &building)?.nar;
+            let nar = self
+                .build_package_from(store, &PackageOrigin::Detached, evaluation, &building)?
+                .nar;
             nars.extend(evaluation.sources.iter().map(|source| source.hash).chain([nar]));
             let output = Output { nar, size: store.open_nar(&nar)?.size() };
             package = Some(Package { attribute: evaluation.roots[0].attribute.clone(), output });

@@ -26,8 +26,8 @@ use trust::{
 
 use crate::{
     machine::{
-        Call, Error, Machine, Reach, ReleaseError, Result, choose_output, purpose::Authorship,
-        single_root,
+        Call, Error, Machine, PackageOrigin, Reach, ReleaseError, Result, choose_output,
+        purpose::Authorship, single_root,
     },
     release::{self, Judged, Reference, ReleaseFile},
 };
@@ -121,10 +121,10 @@ impl Call {
 
     /// Evaluates the released package. In [`Mode::Build`], the result has exactly one root.
     pub fn evaluate_release(&self, found: &Found, mode: Mode) -> Result<Evaluation> {
-        let request = release::request(&found.source, &found.package()?.attribute, mode)?;
+        let mut request = release::request(&found.source, &found.package()?.attribute, mode)?;
         let call =
             self.with(|request| request.authorship = Authorship::Foreign(found.publisher.clone()));
-        let mut evaluation = call.evaluate_request(&request)?;
+        let mut evaluation = call.run_evaluation(&found.origin(), &mut request)?;
         if mode == Mode::Build {
             single_root(&evaluation, &found.label())?;
             evaluation.roots[0].attribute = found.label();
@@ -220,6 +220,15 @@ impl Machine {
 }
 
 impl Found {
+    pub(crate) fn origin(&self) -> PackageOrigin {
+        let Release { name, version, .. } = self.release().clone();
+        PackageOrigin::Release(Reference {
+            publisher: self.publisher.to_string(),
+            name,
+            version: Some(version),
+        })
+    }
+
     pub fn release(&self) -> &Release {
         &self.published.release
     }

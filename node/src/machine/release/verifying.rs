@@ -34,9 +34,9 @@ pub use self::{
 use self::{copies::Copies, graph::Graph};
 use crate::{
     machine::{
-        BuildOptions, Call, Error, Found, Project, ProjectError, Result, label,
+        BuildOptions, Call, Error, Found, PackageOrigin, Project, ProjectError, Result, label,
         notice::Notice,
-        project::{locating::foreign_root, setup},
+        project::setup,
         purpose::{Authorship, Purpose},
         requested_outputs, single_root,
     },
@@ -140,7 +140,7 @@ fn derive(call: &Call, root: &Path, source: &str) -> Result<Option<(Request, Str
 /// texts are left out only if the whole subject is committed, and return if the build needs them.
 fn build_without_copies(call: &Call, check: &Check<'_>, mut request: Request) -> Result<Built> {
     let store = call.machine.store()?;
-    let evaluation = call.evaluate_with_commits(&mut request)?;
+    let evaluation = call.run_evaluation(&PackageOrigin::Detached, &mut request)?;
     call.machine.add_sources(&store, &evaluation)?;
     let copies = Copies::find(&store, &evaluation, check.subject)?;
     let build_without = |digests: &BTreeSet<String>| {
@@ -148,7 +148,7 @@ fn build_without_copies(call: &Call, check: &Check<'_>, mut request: Request) ->
             return build(call, &store, check, &request, &evaluation);
         }
         let mut request = copies::without(call, &request, &evaluation, digests)?;
-        let evaluation = call.evaluate_with_commits(&mut request)?;
+        let evaluation = call.run_evaluation(&PackageOrigin::Detached, &mut request)?;
         build(call, &store, check, &request, &evaluation)
     };
     let is_committed = copies.is_complete && !copies.texts.is_empty();
@@ -182,7 +182,7 @@ fn build(
 ) -> Result<Built> {
     let options =
         BuildOptions { no_substitute: call.request.reading.no_substitute, ..Default::default() };
-    let realised = call.build(store, foreign_root(), evaluation, &options)?;
+    let realised = call.build_from(store, &PackageOrigin::Detached, evaluation, &options)?;
     let outputs = requested_outputs(evaluation, &realised.roots);
     let counterpart = counterpart::find(store, &outputs, check.subject, check.path)?;
     let Counterpart { output, path, expected, .. } = &counterpart;

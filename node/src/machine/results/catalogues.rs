@@ -20,10 +20,15 @@ use trust::{
 };
 
 use crate::{
-    machine::{Call, Error, Project, Result, error::extra::ExtraError},
-    release::{self, PROJECT},
+    machine::{Call, Entry, Error, PackageOrigin, Project, Result, error::extra::ExtraError},
     set_updates::Versions,
 };
+
+/// The name whose offer says that the catalogue has an offer for every top-level attribute.
+const TOP_LEVEL: &str = ".";
+
+/// Maximum length of the other texts about a package, in characters.
+const ABOUT_CHARS_MAX: usize = 1024;
 
 /// The usual number of names in one page.
 const PAGE_ENTRIES: usize = 128;
@@ -74,22 +79,23 @@ impl Call {
         Ok(PackageSet { attributes: built(&offers).cloned().collect(), ..set.clone() })
     }
 
-    /// Returns `true` if a project is a set of the group with a catalogue, in which a name is not found.
+    /// Returns `true` if a project is a set of the group whose catalogue shows that it lacks a name.
     pub fn lacks_offer(&self, project: &Project, name: &str) -> bool {
-        self.try_lacks_offer(project, name).unwrap_or_else(|error| {
+        let lacks = || match self.locate(project, false)? {
+            PackageOrigin::Group(set) => {
+                Ok(set.catalogue().is_some() && self.offer(&set, name)?.is_none())
+            }
+            _ => Ok::<_, Error>(false),
+        };
+        lacks().unwrap_or_else(|error| {
             debug!(package = name, %error, "cannot search the catalogue");
             false
         })
     }
 
-    fn try_lacks_offer(&self, project: &Project, name: &str) -> Result<bool> {
-        let Some(set) = self.set_of_project(project)? else { return Ok(false) };
-        Ok(set.catalogue().is_some() && self.offer(&set, name)?.is_none())
-    }
-
     /// Gets the files of a set, which a user needs only for the steps of a package.
     pub fn download_set_of_group(&self, set: &PackageSet) -> Result<()> {
-        self.set_directory(set).map(drop)
+        self.set_tree(set).map(drop)
     }
 
     /// Returns a version for display. A set whose catalogue is unavailable shows only its size.
@@ -117,6 +123,27 @@ impl Call {
                 debug!(?page, "a page of the catalogue is unavailable");
                 None
             }))
+    }
+
+    /// Returns whether a set has an attribute, or `None` if only its evaluation can tell.
+    pub(crate) fn is_offered(&self, origin: &PackageOrigin, name: &str) -> Result<Option<bool>> {
+        let PackageOrigin::Group(set) = origin else { return Ok(None) };
+        let Some(catalogue) = set.catalogue() else { return Ok(None) };
+        let pages = self.client()?.pages(&self.machine.store()?);
+        let has =
+            |name: &str| pages.offer(catalogue.page(), name).ok().map(|offer| offer.is_some());
+        if has(name) == Some(true) {
+            return Ok(Some(true));
+        }
+
+        // The catalogue has quotes around a name with special characters, which users may omit.
+        let first = name.split('.').next().unwrap_or_default();
+        let is_absent = !first.is_empty()
+            && !first.contains(['"', '\''])
+            && has(first) == Some(false)
+            && has(&format!("{first:?}")) == Some(false)
+            && has(TOP_LEVEL) == Some(true);
+        Ok(is_absent.then_some(false))
     }
 
     /// Returns `false` if the members are known not to build an attribute of a set.
@@ -172,12 +199,17 @@ impl Call {
     }
 
     fn list_attribute(&self, tree: &Tree, attribute: &str) -> Result<Evaluation> {
-        self.evaluate_request(&release::request(tree, attribute, Mode::List)?)
+        self.evaluate_in(
+            &PackageOrigin::Undelivered(tree.path.clone()),
+            Some(attribute),
+            Mode::List,
+        )
     }
 
     fn evaluate_offers(&self, tree: &Tree, attributes: &[String]) -> Result<Offers> {
         let mut offers = Offers::new();
-        add_listed(&mut offers, &self.list_attribute(tree, "")?);
+        let top_level = self.list_attribute(tree, "")?;
+        add_listed(&mut offers, &top_level);
 
         // Objects are listed level by level. One that fails has no packages for the catalogue, and the
         // members' builds report its error.
@@ -205,17 +237,18 @@ impl Call {
             }
         }
 
-        for (name, entry) in self.index(&Project::at(tree.path.join(PROJECT)))? {
+        for (name, entry) in self.index(&PackageOrigin::Undelivered(tree.path.clone()))? {
             // An attribute path quotes a name with special characters, but the index does not.
             let quoted = format!("{name:?}");
             let name = if offers.contains_key(&quoted) { quoted } else { name };
-            for alias in entry.aliases {
+            for alias in &entry.aliases {
                 offers
-                    .entry(alias)
+                    .entry(alias.clone())
                     .or_insert(Offer { same_as: Some(name.clone()), ..Offer::default() });
             }
 
             let offer = offers.entry(name).or_default();
+            offer.about = Some(about(&entry));
             offer.version = offer.version.take().or(entry.version);
             offer.description =
                 offer.description.take().or(entry.description.as_deref().map(shorten));
@@ -223,6 +256,11 @@ impl Call {
 
         for attribute in attributes {
             offers.entry(attribute.clone()).or_default().is_built = true;
+        }
+
+        // Users then learn without the set that a name is misspelt.
+        for attribute in top_level.derivations.notes.attributes.iter().chain([&TOP_LEVEL.into()]) {
+            offers.entry(attribute.clone()).or_default();
         }
         Ok(offers)
     }
@@ -241,10 +279,36 @@ fn add_listed(offers: &mut Offers, listed: &Evaluation) {
             version: package.version.clone(),
             description: package.description.as_deref().map(shorten),
             access: permissions(&package.access),
+            about: Some(about(&Entry { about: package.about.clone(), ..Entry::default() })),
             ..Offer::default()
         };
         offers.insert(attribute.clone(), offer);
     }
+}
+
+/// Returns the fields of an entry that an offer has no other place for.
+fn about(entry: &Entry) -> Value {
+    let Entry { aliases, about, differences, cost, .. } = entry;
+    let texts = [
+        ("license", &about.license),
+        ("homepage", &about.homepage),
+        ("prebuilt", &about.prebuilt),
+        ("differences", differences),
+    ];
+
+    let mut fields = json!({});
+    for (field, text) in texts {
+        if let Some(text) = text {
+            fields[field] = String::from_iter(text.chars().take(ABOUT_CHARS_MAX)).into();
+        }
+    }
+    if !aliases.is_empty() {
+        fields["aliases"] = json!(aliases);
+    }
+    if let Some(cost) = cost {
+        fields["cost"] = json!(cost);
+    }
+    fields
 }
 
 /// Returns permissions in the form that catalogues and details have.

@@ -33,7 +33,7 @@ use trust::{
 
 use super::details;
 use crate::machine::{
-    Call, Error, Project, Result,
+    Call, Error, PackageOrigin, Result,
     notice::{FalseEntry, Notice},
 };
 
@@ -262,12 +262,9 @@ impl Checker<'_> {
             }
         }
 
-        let evaluated = self
-            .call
-            .set_directory(set)
-            .and_then(|root| self.call.evaluate(&Project::at(root), Some(name), Mode::Build));
-        let evaluation = match evaluated {
-            Ok((_, evaluation)) => evaluation,
+        let origin = PackageOrigin::Group(set.clone());
+        let evaluation = match self.call.evaluate_in(&origin, Some(name), Mode::Build) {
+            Ok(evaluation) => evaluation,
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(error) if error.is_missing() => return Ok(Finding::False),
             // This member's own build of the package will supply what the evaluation reads.

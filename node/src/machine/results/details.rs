@@ -22,10 +22,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use store::Store;
 use tracing::warn;
-use trust::results::{Details, Package, Step};
+use trust::{
+    group::PackageSet,
+    results::{Details, Package, Step},
+};
 
 use super::catalogues::permissions;
-use crate::machine::{Call, Project, Result, project::evaluation::inputs_first};
+use crate::machine::{Call, PackageOrigin, Result, project::evaluation::inputs_first};
 
 const FORMAT: Format = Format { name: "note", version: 1 };
 
@@ -149,33 +152,32 @@ pub(crate) fn to_root(details: &Details, attribute: &str) -> Option<Root> {
 }
 
 impl Call {
-    /// Notes each package in an attribute of the set at `root` whose steps are all known. The call must
+    /// Notes each package in an attribute of a set whose steps are all known. The call must
     /// count only the votes of one member.
     pub(crate) fn note_results(
         &self,
         store: &Arc<Store>,
-        set: &NarHash,
-        root: &Path,
+        set: &PackageSet,
         attribute: &str,
     ) -> Result<()> {
         let reader = self.without_builds();
         let trust = reader.judgement(store, None)?;
-        let project = Project::at(root);
+        let origin = PackageOrigin::Group(set.clone());
 
-        let (_, whole) = reader.evaluate(&project, Some(attribute), Mode::Build)?;
+        let whole = reader.evaluate_in(&origin, Some(attribute), Mode::Build)?;
         for name in whole.roots.iter().map(|root| &root.attribute) {
             // The steps of a package must not depend on the others that were evaluated with it.
             let alone = if whole.roots.len() == 1 {
                 &whole
             } else {
-                &reader.evaluate(&project, Some(name), Mode::Build)?.1
+                &reader.evaluate_in(&origin, Some(name), Mode::Build)?
             };
             let details = from_evaluation(alone, |action, package| {
                 let (known, _) = trust.outputs(&action.id(), Some(action), package)?;
                 Ok(known.map(|(outputs, _)| outputs))
             })?;
             if let Some(details) = details {
-                Note { version: FORMAT.version, set: *set, name: name.clone(), details }
+                Note { version: FORMAT.version, set: set.nar, name: name.clone(), details }
                     .save(store.home())?;
             }
         }

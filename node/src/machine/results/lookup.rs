@@ -1,10 +1,11 @@
 //! Takes a package of the group from the members' signed results.
 
 use protocol::output::Output;
-use sync::Accepted;
+use sync::{Accepted, View};
 use tracing::debug;
+use trust::{group::PackageSet, results::verdict::Doubt};
 
-use crate::machine::{Call, Project, Result};
+use crate::machine::{Call, Error, PackageOrigin, Result};
 
 /// Returns the output with a package's program.
 pub(crate) fn program_output(accepted: &Accepted) -> Option<Output> {
@@ -13,31 +14,47 @@ pub(crate) fn program_output(accepted: &Accepted) -> Option<Output> {
 }
 
 impl Call {
-    /// Returns a package of the group, if the members' signed results accept it. Otherwise, the caller
-    /// must evaluate the set, and resolve the whole graph.
-    pub(crate) fn accepted_by_entries(
-        &self,
-        project: &Project,
-        attribute: &str,
-    ) -> Result<Option<Accepted>> {
-        if self.request.reading.no_substitute || self.machine.group()?.is_none() {
+    /// Returns the group's state, unless this call needs the full graph for every package.
+    pub(crate) fn view_with_results(&self) -> Result<Option<View>> {
+        if self.request.reading.no_substitute {
             return Ok(None);
         }
-
-        let Some(set) = self.set_of_project(project)? else { return Ok(None) };
         let client = self.client()?;
-        if set.catalogue().is_none() || !client.relies_on_results()? {
+        if !client.relies_on_results()? {
             return Ok(None);
         }
 
-        match client.view(&self.machine.store()?) {
-            Ok(Some(view)) => Ok(view.signed_result(&set, attribute)?.ok()),
-            Ok(None) => Ok(None),
+        match client.view(&self.machine.store()?).map_err(Error::from) {
+            Err(Error::Interrupted) => Err(Error::Interrupted),
             // The full graph gives a better explanation, for example of an invalid policy.
             Err(error) => {
-                debug!(attribute, %error, "cannot use the members' reports");
+                debug!(%error, "cannot use the members' reports");
                 Ok(None)
             }
+            view => view,
         }
+    }
+
+    /// Returns a package if the members' signed results accept it, or else the reason why only the
+    /// full graph can.
+    pub(crate) fn signed_result(
+        &self,
+        set: &PackageSet,
+        attribute: &str,
+    ) -> Result<Result<Accepted, Doubt>> {
+        match self.view_with_results()? {
+            Some(view) => Ok(view.signed_result(set, attribute)?),
+            None => Ok(Err(Doubt::Policy)),
+        }
+    }
+
+    /// Like [`Call::signed_result`], for any origin, and without the reason.
+    pub(crate) fn accepted_by_entries(
+        &self,
+        origin: &PackageOrigin,
+        attribute: &str,
+    ) -> Result<Option<Accepted>> {
+        let PackageOrigin::Group(set) = origin else { return Ok(None) };
+        Ok(self.signed_result(set, attribute)?.ok())
     }
 }

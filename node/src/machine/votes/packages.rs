@@ -25,7 +25,7 @@ use trust::{
 
 pub use self::status::Status;
 use crate::{
-    machine::{Result, project::evaluation::inputs_first},
+    machine::{Machine, PackageOrigin, Result, project::evaluation::inputs_first},
     provenance::JudgedProvenance,
 };
 
@@ -89,8 +89,9 @@ fn contains_archive(outputs: &Outputs, nar: &NarHash) -> bool {
 pub struct JudgedPackage {
     /// The name by which the user knows the package.
     pub name: String,
-    /// The root directory of its project.
-    pub directory: PathBuf,
+    pub origin: PackageOrigin,
+    /// The directory at which the names of its sources begin.
+    pub(super) directory: PathBuf,
     pub evaluation: Evaluation,
     /// Each step comes after its inputs. A step is left out if nobody has built one of them.
     pub steps: Vec<Step>,
@@ -106,15 +107,17 @@ pub struct JudgedPackage {
 
 impl JudgedPackage {
     pub(crate) fn new(
+        machine: &Machine,
         trust: &TrustState,
         name: String,
-        directory: PathBuf,
+        origin: PackageOrigin,
         evaluation: Evaluation,
     ) -> Result<Self> {
         let order = inputs_first(&evaluation)?;
         let mut package = Self {
             name,
-            directory,
+            directory: machine.root_of(&origin).unwrap_or_default(),
+            origin,
             evaluation,
             steps: Vec::new(),
             total: order.len(),

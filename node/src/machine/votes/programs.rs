@@ -9,8 +9,12 @@ use attest::judgement::TrustState;
 use protocol::{id::ActionId, name::Name};
 use run::profile::{Installed, refuted};
 use store::Store;
+use sync::Reports;
 use tracing::debug;
-use trust::{policy::Policy, verdict::Outcome};
+use trust::{
+    policy::Policy,
+    verdict::{Outcome, Verdict},
+};
 
 use super::{
     listings::{self, Listing, Place},
@@ -61,6 +65,45 @@ pub fn warn_of_commands(call: &Call, name: Option<&str>) {
         Err(Error::Open { .. }) => {}
         Err(cause) => call.machine.tell(Notice::DissentUnknown(&cause)),
     }
+}
+
+/// The verdict on a program, by the signed results on which its installation has relied.
+pub struct SignedVerdict {
+    pub command: String,
+    pub version: Option<Name>,
+    /// The name and the action of the last step.
+    pub package: Name,
+    pub action: ActionId,
+    pub verdict: Verdict,
+    /// The worst fact that the store knows about any step.
+    pub fault: Option<FaultKind>,
+}
+
+/// Returns `None` unless a program was installed on signed results.
+pub(crate) fn signed_verdict(
+    call: &Call,
+    store: &Arc<Store>,
+    listing: &Listing,
+) -> Result<Option<SignedVerdict>> {
+    let Some(program) = listing.program() else { return Ok(None) };
+    let Some(trail) = Trail::read(store.home(), program) else { return Ok(None) };
+    let reports = ageless_reports(call, store)?;
+    let Some(signed) = SignedProgram::new(&reports, &trail) else { return Ok(None) };
+
+    Ok(Some(SignedVerdict {
+        command: listing.name.clone(),
+        version: program.version.clone(),
+        package: signed.last.name.clone(),
+        action: signed.last.action,
+        verdict: signed.verdict(),
+        fault: judge_with_reports(call, store, listing, &trail)?.map(|fault| fault.kind),
+    }))
+}
+
+fn ageless_reports(call: &Call, store: &Arc<Store>) -> Result<Reports> {
+    let mut reports = call.client()?.reports(store)?;
+    reports.trust = reports.trust.map_policy(Policy::ageless);
+    Ok(reports)
 }
 
 /// Returns `true` if no vote has led to these programs, and none can dispute them. A user without
@@ -148,8 +191,7 @@ fn judge_with_reports(
     listing: &Listing,
     trail: &Trail,
 ) -> Result<Option<Fault>> {
-    let mut reports = call.client()?.reports(store)?;
-    reports.trust = reports.trust.map_policy(Policy::ageless);
+    let reports = ageless_reports(call, store)?;
     let signed = SignedProgram::new(&reports, trail);
 
     let mut trust = reports.trust.clone();

@@ -14,6 +14,7 @@ use trust::{
     ledger::ClaimedResult,
     policy::Dissent,
     results::{table, verdict::Support},
+    verdict::Verdict,
 };
 
 use super::{
@@ -70,18 +71,22 @@ impl<'p> SignedProgram<'p> {
         self.is_withheld || !self.current.iter().all(|support| self.matches_installation(support))
     }
 
-    /// Returns `true` if the entries still satisfy the policy, or if one is unreadable. In both
-    /// cases, the policy must be uniform: a quorum for the last step must hold for all steps.
+    /// Returns the verdict on the last step.
     ///
     /// A member's retraction invalidates all of their earlier entries, and their next report
     /// repeats the unaffected ones. The repeated entries therefore count together with those that
     /// the installation has saved.
-    pub(super) fn is_still_accepted(&self) -> bool {
-        let court = self.reports.court();
+    pub(super) fn verdict(&self) -> Verdict {
         let repeated = self.current.iter().filter(|support| self.matches_installation(support));
         let supports = Vec::from_iter(self.basis.supports.iter().chain(repeated).cloned());
-        court.policy.is_uniform()
-            && (self.is_withheld || court.count(&supports, &self.last.action).accepted().is_some())
+        self.reports.court().count(&supports, &self.last.action)
+    }
+
+    /// Returns `true` if the entries still satisfy the policy, or if one is unreadable. In both
+    /// cases, the policy must be uniform: a quorum for the last step must hold for all steps.
+    pub(super) fn is_still_accepted(&self) -> bool {
+        self.reports.trust.policy().is_uniform()
+            && (self.is_withheld || self.verdict().accepted().is_some())
     }
 
     /// Returns the members who have since got other outputs for the program's name.
@@ -119,7 +124,7 @@ impl<'p> SignedProgram<'p> {
 
         let may_evaluate = (is_doubted && !call.is_offline())
             || Tree::find(call.machine.cache(), &self.basis.set).is_some();
-        let set = call.set_at(&call.set_place(&self.basis.set))?;
+        let set = call.group_set(|set| set.nar == self.basis.set)?;
         let Some(set) = set else { return Ok(None) };
         if !may_evaluate {
             return Ok(None);

@@ -25,7 +25,7 @@ use super::{
     listings::{self, Listing},
     packages::{JudgedPackage, Status},
 };
-use crate::machine::{Call, Error, Project, Result};
+use crate::machine::{Call, Error, PackageOrigin, Result};
 use crate::trails::{Fault, FaultKind, Trail};
 
 /// Maximum age of a current summary, in seconds. Votes become stale without any new statement.
@@ -268,8 +268,7 @@ pub fn for_signed_program(
 
 /// Returns the version in a set's index, which is known even if nobody has built the package.
 fn listed_version(call: &Call, set: &PackageSet, listing: &Listing) -> Result<Option<String>> {
-    let project = Project::at(call.set_directory(set)?);
-    let entry = call.indexed(&project, listing.name.trim_matches('"'))?;
+    let entry = call.indexed(&PackageOrigin::Group(set.clone()), listing.name.trim_matches('"'))?;
     Ok(entry.and_then(|entry| entry.version))
 }
 

@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use attest::{group::Membership, judgement::TrustState, outline::Outline};
-use protocol::{evidence::KeyProofs, id::NarHash, key::AttesterKey, output::Output};
+use attest::{briefing::Briefing, group::Membership, judgement::TrustState, outline::Outline};
+use protocol::{
+    evidence::KeyProofs, id::NarHash, key::AttesterKey, output::Output, statement::Signed,
+};
 use store::Store;
 use tracing::debug;
 use trust::{
     group::{PackageSet, catalogue::Offer},
+    ledger::{ActionClaim, ClaimedResult},
     results::{
         self, Details, Report,
         lookup::{Found, SignedTable},
@@ -19,11 +22,15 @@ use trust::{
 
 use crate::{GroupClient, PageStore, Result, checkpoints::Gaps};
 
+/// Number of statements at the end of a feed that count as recent.
+const RECENT_STATEMENTS: u64 = 1024;
+
 /// The last reports of the members.
 pub struct Reports {
     pub pages: PageStore,
     pub trust: TrustState,
     pub signatures: Vec<Signature>,
+    briefings: Vec<Briefing>,
 }
 
 /// A package that the members' entries accept.
@@ -99,7 +106,7 @@ impl GroupClient {
             let report = report.filter(|report| report.seq == statement.seq);
             signatures.push(Signature { key: statement.attester, page: Some(*page), report });
         }
-        Ok(Reports { pages: page_store, trust, signatures })
+        Ok(Reports { pages: page_store, trust, signatures, briefings })
     }
 }
 
@@ -124,6 +131,26 @@ impl Reports {
                 false
             }
         }
+    }
+
+    /// Returns `true` if one of the last statements of a voter says that a build has failed.
+    pub fn has_recent_failure(&self) -> Result<bool> {
+        let is_failure = |signed: &Signed| {
+            ActionClaim::from_statement(signed)
+                .is_some_and(|claim| !matches!(claim.result, ClaimedResult::Built { .. }))
+        };
+
+        let store = &self.pages.store;
+        for (key, _) in self.trust.voters().keys() {
+            for signed in
+                store.statements(key, store.head(key)?.len().saturating_sub(RECENT_STATEMENTS))
+            {
+                if is_failure(&signed?) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(self.briefings.iter().flat_map(|briefing| &briefing.tail).any(is_failure))
     }
 
     pub fn tables(&self, set: &NarHash) -> impl Iterator<Item = SignedTable<'_>> {

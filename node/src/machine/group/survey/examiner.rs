@@ -28,7 +28,7 @@ use trust::{
 };
 
 use crate::machine::{
-    Call, Error, Project, ProjectError, Result, group::upkeep::Package,
+    Call, Error, PackageOrigin, ProjectError, Result, group::upkeep::Package,
     project::read_outputs::ROUNDS_MAX, release::publishing::add_tree,
 };
 
@@ -215,13 +215,14 @@ impl<'s> Examiner<'s> {
     /// Evaluates a package as far as the archives in the store allow.
     fn evaluate(&self, set: &PackageSet, attribute: &str) -> Result<Examined> {
         let Self { onlooker, store, trust, .. } = self;
-        let project = Project::at(onlooker.set_directory(set)?);
+        onlooker.set_tree(set)?;
+        let origin = PackageOrigin::Group(set.clone());
         let mut read = Vec::new();
 
         for _ in 0..ROUNDS_MAX {
-            let evaluation = match onlooker.evaluate(&project, Some(attribute), Mode::Build) {
+            let evaluation = match onlooker.evaluate_in(&origin, Some(attribute), Mode::Build) {
                 Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
-                evaluated => evaluated?.1,
+                evaluated => evaluated?,
             };
 
             let resolution = onlooker.machine.resolve(trust, &evaluation)?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bom::bill::Contents;
 use eval::Mode;
 use net::{control::NodeClient, peers::PeersFile};
 use protocol::{id::NarHash, name::Name};
@@ -10,8 +11,8 @@ use serde::Serialize;
 use super::Entry;
 use crate::{
     machine::{
-        Call, Error, PackageError, Project, ProjectError, Result, package_name::PackageName,
-        purpose::Purpose, single_root,
+        Call, Error, PackageError, PackageOrigin, Project, ProjectError, Result, inspect::bills,
+        package_name::PackageName, purpose::Purpose, single_root,
     },
     schedule::peer_archive,
 };
@@ -37,13 +38,50 @@ pub enum Supply {
     },
 }
 
+/// Everything that is known about a package without building it.
+pub struct Description {
+    pub entry: Entry,
+    pub supply: Supply,
+    /// `None` if the components are not known yet.
+    pub contents: Option<Contents>,
+}
+
 impl Call {
     /// Describes a package or a release. May download accepted outputs that its evaluation reads.
     pub fn describe(&self, project: &Project, attribute: &str) -> Result<(Entry, Supply)> {
-        let package = PackageName::parse(attribute, project.file.as_deref())?;
-        if let PackageName::Link(author) = &package {
-            return self.trusting(author)?.describe(project, &author.reference().to_string());
+        let Description { entry, supply, .. } = self.describe_name(project, attribute)?;
+        Ok((entry, supply))
+    }
+
+    /// Like [`Call::describe`], with the package's contents.
+    #[doc(hidden)]
+    pub fn describe_name(&self, project: &Project, name: &str) -> Result<Description> {
+        if let PackageName::Link(author) = PackageName::parse(name, project.file.as_deref())? {
+            return self.trusting(&author)?.describe_name(project, &author.reference().to_string());
         }
+        self.describe_in(&self.resolve(project, Some(name), Mode::Build)?, name)
+    }
+
+    pub(crate) fn describe_in(
+        &self,
+        origin: &PackageOrigin,
+        attribute: &str,
+    ) -> Result<Description> {
+        if let PackageOrigin::Group(set) = origin
+            && let Some(description) = self.describe_offered(set, attribute)?
+        {
+            return Ok(description);
+        }
+
+        let (entry, supply) = self.describe_evaluated(origin, attribute)?;
+        Ok(Description { entry, supply, contents: bills::contents(self, origin, attribute) })
+    }
+
+    fn describe_evaluated(
+        &self,
+        origin: &PackageOrigin,
+        attribute: &str,
+    ) -> Result<(Entry, Supply)> {
         let is_alone = self.machine.group()?.is_none()
             && self.request.author.is_none()
             && (self.attesters()?.is_empty()
@@ -52,15 +90,15 @@ impl Call {
         let call = self.with_purpose(Purpose::Describe).with(|request| request.offline |= is_alone);
         let store = self.machine.store()?;
         let mut entry = self
-            .indexed(project, attribute)?
+            .indexed(origin, attribute)?
             .unwrap_or_else(|| Entry { name: attribute.into(), ..Entry::default() });
-        let plan = match call.fetch_reads(project, attribute) {
+        let plan = match call.fetch_reads(origin, attribute) {
             Err(Error::Package(PackageError::Download(_))) => Default::default(),
             plan => plan?,
         };
-        let evaluation = match call.evaluate(project, Some(attribute), Mode::Build) {
+        let evaluation = match call.evaluate_in(origin, Some(attribute), Mode::Build) {
             Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
-            evaluated => evaluated.map(|(_, evaluation)| evaluation)?,
+            evaluated => evaluated?,
         };
         if !evaluation.is_incomplete {
             let root = single_root(&evaluation, attribute)?.clone();
@@ -74,9 +112,9 @@ impl Call {
         }
         let output = plan.outputs.iter().flatten().max_by_key(|output| output.output == "out");
         let was_built_here = plan.lines.iter().any(|(_, verdict)| verdict.is_none());
-        let is_of_group = package.as_release().is_none()
-            && self.is_judged_by_group(&call.project_path(project, false)?);
-        if let Some(Err(error)) = is_of_group.then(|| self.check_quorum(&store)) {
+        if self.is_judged_by_group(origin)
+            && let Err(error) = self.check_quorum(&store)
+        {
             return Ok((entry, Supply::Refused { reason: error.to_string() }));
         }
         let supply = match output {

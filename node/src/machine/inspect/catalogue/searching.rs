@@ -5,10 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use eval::Mode;
 use protocol::{id::GroupId, name::Name};
 use serde::Serialize;
-use trust::group::catalogue::Offer;
+use sync::RECENT_SETS;
+use tracing::debug;
+use trust::group::{PackageSet, catalogue::Offer};
 
 use super::Entry;
-use crate::machine::{Call, Project, Result, results::catalogues::Offers};
+use crate::machine::{
+    Call, PackageOrigin, Project, Result, purpose::SetChoice, results::catalogues::Offers,
+};
 
 /// A built-in package or a release that [`Call::search`] has found.
 #[derive(Clone, Serialize)]
@@ -70,7 +74,11 @@ impl Call {
     pub fn search(&self, words: &[String]) -> Result<Vec<Match>> {
         self.refresh_for_released_caller()?;
 
+        let query = words.join(" ").to_lowercase();
         let mut found = self.builtin_matches()?;
+        found.retain(|candidate| candidate.has_words(&query));
+        self.use_installable_versions(&mut found)?;
+
         let store = self.machine.store()?;
         // A store without a group has had no refresh, so it gets the releases of its peers here.
         if self.machine.group()?.is_none() {
@@ -94,20 +102,70 @@ impl Call {
                 });
             }
         }
-        let query = words.join(" ").to_lowercase();
         found.retain(|candidate| candidate.has_words(&query));
         Ok(found)
     }
 
+    /// Gives each package of the group the version that an installation would take.
+    fn use_installable_versions(&self, packages: &mut [Match]) -> Result<()> {
+        let Some(current) = self.current_set()? else { return Ok(()) };
+        if self.request.set_choice == SetChoice::Current {
+            return Ok(());
+        }
+
+        // Only a package whose version has changed recently is worth the members' tables.
+        let mut changed = BTreeSet::new();
+        let earlier = self.offline_client().known_sets()?.into_iter().skip(1).take(RECENT_SETS);
+        for set in earlier {
+            changed.extend(self.changed_names(&set, &current));
+        }
+
+        let mut view = None;
+        for package in packages {
+            let quoted = format!("{:?}", package.name);
+            let Some(name) = changed.get(&package.name).or(changed.get(&quoted)) else { continue };
+            let view = match &view {
+                Some(view) => view,
+                None => view.insert(self.view_with_results()?),
+            };
+
+            let set = self.set_with_accepted_in(view.as_ref(), &current, name)?;
+            if set.nar != current.nar {
+                package.version = self.version_in(&set, name).and_then(|text| Name::new(text).ok());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the built packages that may have another version in `old` than in `new`.
+    fn changed_names(&self, old: &PackageSet, new: &PackageSet) -> Vec<String> {
+        let Some((before, after)) = old.catalogue().zip(new.catalogue()) else {
+            return self.with_list(new).map(|set| set.attributes).unwrap_or_default();
+        };
+
+        match self.changed_versions(before, after) {
+            Ok([before, mut after]) => {
+                after.retain(|name, version| before.get(name).is_some_and(|old| old != version));
+                after.into_keys().collect()
+            }
+            // An installation cannot take a package from an unavailable set either.
+            Err(error) => {
+                debug!(%error, "cannot compare two catalogues");
+                Vec::new()
+            }
+        }
+    }
+
     fn builtin_matches(&self) -> Result<Vec<Match>> {
-        if let Some(set) = self.set_of_project(&Project::builtin())?
-            && let Some(offers) = self.offers(&set)?
+        let origin = self.locate(&Project::builtin(), false)?;
+        if let PackageOrigin::Group(set) = &origin
+            && let Some(offers) = self.offers(set)?
         {
             return Ok(catalogue_matches(offers));
         }
 
-        let mut all = self.index(&Project::builtin())?;
-        let (_, list) = self.evaluate(&Project::builtin(), None, Mode::List)?;
+        let mut all = self.index(&origin)?;
+        let list = self.evaluate_in(&origin, None, Mode::List)?;
         let mut versions: BTreeMap<String, String> =
             serde_json::from_str(&list.json.unwrap_or_default()).unwrap_or_default();
         for listed in list.attributes {

@@ -17,7 +17,7 @@ use super::{
     snapshot::{Snapshot, join},
 };
 use crate::{
-    machine::{Call, Error, Result, purpose::Purpose},
+    machine::{Call, Error, PackageOrigin, Result, purpose::Purpose},
     template,
 };
 
@@ -212,8 +212,12 @@ fn plan(
     let build_file = template::with_imports(&format!("{{\n{fields}}}"));
     let request = snapshot.request(call, &build_file, Mode::Json)?;
     for (number, candidate) in open.iter_mut().enumerate() {
-        let request = Request { attribute: Some(format!("package{number}")), ..request.clone() };
-        match call.with_purpose(Purpose::Evaluate).evaluate_request(&request) {
+        let mut request =
+            Request { attribute: Some(format!("package{number}")), ..request.clone() };
+        match call
+            .with_purpose(Purpose::Evaluate)
+            .run_evaluation(&PackageOrigin::Detached, &mut request)
+        {
             Ok(result) => {
                 candidate.compiled = serde_json::from_str(&result.json.unwrap_or_default()).ok();
             }

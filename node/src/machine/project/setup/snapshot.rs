@@ -14,7 +14,7 @@ use store::{Archive, Assembly};
 use super::FILE_BYTES_MAX;
 use crate::{
     archives::files,
-    machine::{Call, Project, Result, notice::Notice},
+    machine::{Call, PackageOrigin, Result, notice::Notice},
     sets::Origin,
 };
 
@@ -105,7 +105,14 @@ impl Snapshot {
         let tree = Tree::assemble(call.machine.cache(), &all)?;
         let name = Name::new("packages").expect("the name is valid");
         let pin = call.pin_newest(&name, &Origin::Builtin)?;
-        call.request(&Project::at(&tree.path), Some([(name, pin)].into()), None, mode)
+        call.request_in(
+            &PackageOrigin::Project(crate::machine::origin::BuildFile::in_directory(
+                tree.path.clone(),
+            )),
+            Some([(name, pin)].into()),
+            None,
+            mode,
+        )
     }
 }
 

@@ -8,9 +8,11 @@ use tracing::debug;
 
 use super::{Listing, Place, remember_actions, sets::group_sets};
 use crate::{
+    compat::origins::Selected,
     machine::{
-        Call, Error, Project, ProjectError, Result,
+        Call, Error, PackageOrigin, Project, ProjectError, Result,
         package_name::PackageName,
+        purpose::SetChoice,
         votes::packages::{JudgedPackage, Status},
     },
     trails::{Basis, Trail},
@@ -19,14 +21,14 @@ use crate::{
 /// Evaluates and judges a package, and builds nothing. Returns `None` for a program that no known
 /// recipe gives.
 pub fn judge(call: &Call, trust: &TrustState, listing: &Listing) -> Result<Option<JudgedPackage>> {
-    let call = &call.without_builds();
+    let call = &call.without_builds().with_set_choice(SetChoice::Current);
     match &listing.place {
         Place::Pinned(program) | Place::Installed(program) => {
             RecipeSearch { call, trust, command: &listing.name, program }.find()
         }
         Place::Set(set) => {
-            let project = Project::at(call.set_directory(set)?);
-            let mut package = judge_attribute(call, trust, &project, &listing.name, &listing.name)?;
+            let origin = PackageOrigin::Group(set.clone());
+            let mut package = judge_attribute(call, trust, &origin, &listing.name, &listing.name)?;
             package.listed_version =
                 call.offer(set, &listing.name)?.and_then(|offer| offer.version);
 
@@ -46,38 +48,36 @@ pub fn judge(call: &Call, trust: &TrustState, listing: &Listing) -> Result<Optio
 fn judge_attribute(
     call: &Call,
     trust: &TrustState,
-    project: &Project,
+    origin: &PackageOrigin,
     attribute: &str,
     name: &str,
 ) -> Result<JudgedPackage> {
-    let package = evaluate_and_judge(call, trust, project, attribute, name)?;
+    let package = evaluate_and_judge(call, trust, origin, attribute, name)?;
     if package.status() != Status::Unknown || call.request.offline {
         return Ok(package);
     }
 
-    match call.fetch_reads(project, attribute) {
+    match call.fetch_reads(origin, attribute) {
         Ok(_) => {}
         Err(Error::Interrupted) => return Err(Error::Interrupted),
         // If a download fails, the package merely stays without a verdict.
         Err(error) => debug!(%error, "cannot download what a recipe reads"),
     }
-    evaluate_and_judge(call, trust, project, attribute, name)
+    evaluate_and_judge(call, trust, origin, attribute, name)
 }
 
 fn evaluate_and_judge(
     call: &Call,
     trust: &TrustState,
-    project: &Project,
+    origin: &PackageOrigin,
     attribute: &str,
     name: &str,
 ) -> Result<JudgedPackage> {
-    let (directory, evaluation) = match call.evaluate(project, Some(attribute), Mode::Build) {
-        Err(Error::Project(ProjectError::NotFetched(needed))) => {
-            (call.project_path(project, false)?, *needed)
-        }
+    let evaluation = match call.evaluate_in(origin, Some(attribute), Mode::Build) {
+        Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
         evaluated => evaluated?,
     };
-    JudgedPackage::new(trust, name.into(), directory, evaluation)
+    JudgedPackage::new(&call.machine, trust, name.into(), origin.clone(), evaluation)
 }
 
 /// The search for the recipe that has produced an installed program or a pinned tool.
@@ -107,7 +107,7 @@ impl RecipeSearch<'_> {
         }
 
         let found = self.in_project(&from.into(), &from.attribute)?;
-        let is_from_project = from.file.as_ref().is_some_and(|file| !machine.is_set(file));
+        let is_from_project = matches!(machine.selected(from), Selected::Own(_));
         if found.is_some() || is_from_project || !matches!(name, PackageName::Attribute(_)) {
             return Ok(found);
         }
@@ -117,35 +117,33 @@ impl RecipeSearch<'_> {
     /// Tries the group's sets and then the built-in set, because the set from which the program was
     /// installed may have been replaced since.
     fn in_other_sets(&self) -> Result<Option<JudgedPackage>> {
-        let machine = &self.call.machine;
-        let sets = group_sets(self.call)?;
-        let builtin = machine.builtin.files.in_cache(machine.cache()).map_err(Error::from);
-
-        for directory in sets.iter().map(|set| self.call.set_directory(set)).chain([builtin]) {
-            let project = match directory {
-                Ok(directory) => Project::at(directory),
-                Err(Error::Interrupted) => return Err(Error::Interrupted),
-                Err(error) => {
-                    debug!(%error, "cannot search a set for a recipe");
-                    continue;
-                }
-            };
-            if let Some(found) = self.in_project(&project, &self.program.from.attribute)? {
+        let attribute = &self.program.from.attribute;
+        for set in group_sets(self.call)? {
+            if let Some(found) = self.in_origin(Ok(PackageOrigin::Group(set)), attribute)? {
                 return Ok(Some(found));
             }
         }
-        Ok(None)
+        self.in_origin(self.call.machine.builtin_origin(), attribute)
     }
 
     fn in_project(&self, project: &Project, attribute: &str) -> Result<Option<JudgedPackage>> {
-        Ok(self.try_judge(project, attribute)?.filter(|package| self.is_recipe(package)))
+        self.in_origin(self.call.resolve(project, Some(attribute), Mode::Build), attribute)
+    }
+
+    fn in_origin(
+        &self,
+        origin: Result<PackageOrigin>,
+        attribute: &str,
+    ) -> Result<Option<JudgedPackage>> {
+        Ok(self.try_judge(origin, attribute)?.filter(|package| self.is_recipe(package)))
     }
 
     /// Judges the recipe that the members' signed results name. The outputs that the recipe reads
     /// may never have been downloaded, so an incomplete evaluation counts as a match too.
     fn in_signed_set(&self, basis: &Basis) -> Result<Option<JudgedPackage>> {
-        let project = Project::at(self.call.set_place(&basis.set));
-        let Some(mut package) = self.try_judge(&project, &basis.name)? else { return Ok(None) };
+        // The store may have left the group, and still have its set.
+        let Some(origin) = self.call.set_with_hash(&basis.set)? else { return Ok(None) };
+        let Some(mut package) = self.try_judge(Ok(origin), &basis.name)? else { return Ok(None) };
         if !package.evaluation.is_incomplete && !self.is_recipe(&package) {
             return Ok(None);
         }
@@ -156,9 +154,13 @@ impl RecipeSearch<'_> {
 
     /// Returns `None` if the attribute cannot be judged. A program can outlive its recipe, for
     /// example when the user deletes the project, so the error is only logged.
-    fn try_judge(&self, project: &Project, attribute: &str) -> Result<Option<JudgedPackage>> {
+    fn try_judge(
+        &self,
+        origin: Result<PackageOrigin>,
+        attribute: &str,
+    ) -> Result<Option<JudgedPackage>> {
         let Self { call, trust, command, program } = *self;
-        match judge_attribute(call, trust, project, attribute, command) {
+        match origin.and_then(|origin| judge_attribute(call, trust, &origin, attribute, command)) {
             Ok(mut package) => {
                 package.installed = Some(program.nar);
                 Ok(Some(package))

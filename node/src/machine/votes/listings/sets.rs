@@ -9,7 +9,7 @@ use trust::group::PackageSet;
 
 use super::{Listing, Place};
 use crate::machine::{
-    Call, Error, Project, Result,
+    Call, Error, PackageOrigin, Result,
     notice::Notice,
     results::catalogues::{self, Offers},
     votes::cache_keys,
@@ -53,17 +53,18 @@ fn evaluated_packages(call: &Call, set: &PackageSet) -> Result<Vec<String>> {
     let cache = call.machine.cache();
     // An entry in another format is a cache miss, and is replaced below.
     let cached = cache.get(&key).and_then(|json| serde_json::from_slice(&json).ok());
-    let project = Project::at(call.set_directory(set)?);
+    call.set_tree(set)?;
+    let origin = PackageOrigin::Group(set.clone());
     if let Some(packages) = cached {
         return Ok(packages);
     }
 
-    let objects = fields(call, &project, "")?.into_iter().filter(|field| field.kind == "object");
+    let objects = fields(call, &origin, "")?.into_iter().filter(|field| field.kind == "object");
     let objects = BTreeSet::from_iter(objects.map(|field| field.path));
     let mut packages = Vec::new();
     for attribute in &set.attributes {
         let inner = if objects.contains(attribute) {
-            packages_below(call, &project, attribute, NESTING_MAX)?
+            packages_below(call, &origin, attribute, NESTING_MAX)?
         } else {
             Vec::new()
         };
@@ -80,16 +81,16 @@ fn evaluated_packages(call: &Call, set: &PackageSet) -> Result<Vec<String>> {
 
 fn packages_below(
     call: &Call,
-    project: &Project,
+    origin: &PackageOrigin,
     object: &str,
     depth: usize,
 ) -> Result<Vec<String>> {
     let mut found = Vec::new();
-    for field in fields(call, project, object)? {
+    for field in fields(call, origin, object)? {
         match field.kind.as_str() {
             "derivation" | "output" => found.push(field.path),
             "object" if depth > 1 => {
-                found.extend(packages_below(call, project, &field.path, depth - 1)?)
+                found.extend(packages_below(call, origin, &field.path, depth - 1)?)
             }
             _ => {}
         }
@@ -99,9 +100,9 @@ fn packages_below(
 
 /// Returns the fields of an object. If the object cannot be evaluated, logs the error and returns
 /// no fields, so that the rest of the set is still listed.
-fn fields(call: &Call, project: &Project, object: &str) -> Result<Vec<Attribute>> {
-    match call.within_store().evaluate(project, Some(object), Mode::List) {
-        Ok((_, evaluation)) => Ok(evaluation.attributes),
+fn fields(call: &Call, origin: &PackageOrigin, object: &str) -> Result<Vec<Attribute>> {
+    match call.within_store().evaluate_in(origin, Some(object), Mode::List) {
+        Ok(evaluation) => Ok(evaluation.attributes),
         Err(Error::Interrupted) => Err(Error::Interrupted),
         Err(error) => {
             debug!(object, %error, "cannot list an object of a set");

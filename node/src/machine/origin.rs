@@ -1,0 +1,126 @@
+//! Resolves a name to the place from which its package comes. Nothing here refreshes the group.
+
+use std::path::{Path, PathBuf};
+
+use eval::{BUILD_FILE, Mode};
+use trust::group::PackageSet;
+
+use crate::{
+    machine::{Call, Machine, Project, Result, package_name::PackageName},
+    release::{self, Reference},
+};
+
+/// The place from which a package comes. It decides who vouches for the package, what its build may
+/// share, and which repositories its evaluation may read.
+#[derive(Debug, Clone)]
+pub enum PackageOrigin {
+    /// The user's own project, as it is checked out or in the call's commit.
+    Project(BuildFile),
+    /// The packages that are embedded in this program.
+    Builtin(BuildFile),
+    /// A set that the group lists or has delivered. It is downloaded only when it is evaluated.
+    Group(PackageSet),
+    /// Another set that a project has pinned, or that an earlier version of Assize has embedded.
+    Pinned(BuildFile),
+    /// The source tree of a set that the group has not delivered, such as that of a draft.
+    Undelivered(PathBuf),
+    /// A signed release.
+    Release(Reference),
+    /// Derivations that have no build file of their own, or that of a stranger.
+    Detached,
+}
+
+/// A build file, with the directory that its evaluation can read.
+#[derive(Debug, Clone)]
+pub struct BuildFile {
+    /// A canonical path.
+    pub root: PathBuf,
+    /// The path in `root`.
+    pub file: PathBuf,
+}
+
+impl BuildFile {
+    pub(crate) fn in_directory(root: PathBuf) -> Self {
+        Self { root, file: BUILD_FILE.into() }
+    }
+}
+
+impl PackageOrigin {
+    /// Returns `true` for a package set, whose files the user does not see.
+    pub fn is_set(&self) -> bool {
+        match self {
+            Self::Builtin(_) | Self::Group(_) | Self::Pinned(_) | Self::Undelivered(_) => true,
+            Self::Project(_) | Self::Release(_) | Self::Detached => false,
+        }
+    }
+
+    /// Returns the directory of the user's own project.
+    pub fn project_root(&self) -> Option<&Path> {
+        if let Self::Project(files) = self { Some(&files.root) } else { None }
+    }
+}
+
+#[doc(hidden)]
+impl Call {
+    /// Returns the origin of a name in a project. A package of the group may come from an earlier set,
+    /// if the call allows that.
+    pub fn resolve(
+        &self,
+        project: &Project,
+        name: Option<&str>,
+        mode: Mode,
+    ) -> Result<PackageOrigin> {
+        if let Some(text) = name
+            && let Ok(package) = PackageName::parse(text, project.file.as_deref())
+            && let Some(reference) = package.as_release()
+            && !self.defines(project, name)?
+        {
+            return Ok(PackageOrigin::Release(reference));
+        }
+        self.resolve_attribute(project, name, mode)
+    }
+
+    /// Like [`Call::resolve`], for a name that is no release.
+    pub(crate) fn resolve_attribute(
+        &self,
+        project: &Project,
+        name: Option<&str>,
+        mode: Mode,
+    ) -> Result<PackageOrigin> {
+        self.refresh_for_released_project(project)?;
+
+        let attribute = selected(name);
+        let origin = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
+        let (PackageOrigin::Group(set), Some(attribute), Mode::Build) = (&origin, attribute, mode)
+        else {
+            return Ok(origin);
+        };
+
+        self.check_offered(set, attribute)?;
+        // A pin names its set.
+        if project.file.is_some() {
+            return Ok(origin);
+        }
+        Ok(PackageOrigin::Group(self.set_with_accepted(set, attribute)?))
+    }
+}
+
+#[doc(hidden)]
+impl Machine {
+    /// Returns the directory with an origin's build file, which need not exist yet.
+    pub fn root_of(&self, origin: &PackageOrigin) -> Option<PathBuf> {
+        match origin {
+            PackageOrigin::Project(files)
+            | PackageOrigin::Builtin(files)
+            | PackageOrigin::Pinned(files) => Some(files.root.clone()),
+            PackageOrigin::Group(set) => Some(self.set_place(&set.nar)),
+            PackageOrigin::Undelivered(tree) => Some(tree.join(release::PROJECT)),
+            PackageOrigin::Release(_) | PackageOrigin::Detached => None,
+        }
+    }
+}
+
+/// Returns `None` for the top-level value of a file, which an empty name and `.` select too.
+pub(crate) fn selected(name: Option<&str>) -> Option<&str> {
+    name.filter(|text| !matches!(*text, "" | "."))
+}

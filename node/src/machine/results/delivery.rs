@@ -1,0 +1,94 @@
+//! Waits until a node of the group has the pages of this member's report. A report whose pages stay
+//! on a machine that is then switched off would send every user to the full graph.
+
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use protocol::id::NarHash;
+use store::Store;
+use sync::Depth;
+use trust::{
+    group::Document,
+    results::{Entry, table},
+};
+
+use crate::machine::{Call, Reach, Result, notice::Notice};
+
+/// Maximum time for which no further page arrives. A node that rests after costly work looks for new
+/// reports within this time.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(35);
+
+/// Interval at which the nodes are asked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(300);
+
+impl Call {
+    /// Keeps a temporary node running until the pages have arrived, and warns if they do not. A running
+    /// node serves them by itself.
+    #[doc(hidden)]
+    pub fn deliver_report(&self, store: &Arc<Store>) -> Result<()> {
+        let files = self.machine.group_files();
+        let Some(group) = files.document()?.filter(Document::has_results) else { return Ok(()) };
+        let is_running = net::control::NodeClient::connect(store.home()).is_ok();
+        if is_running || !files.has_nodes()? || self.is_offline() {
+            return Ok(());
+        }
+
+        let mut missing = self.report_pages(store, &group)?;
+        if missing.is_empty() {
+            return Ok(());
+        }
+
+        let client = self.client()?;
+        let connection = client.connect(store, Reach::Peers, Depth::Votes)?;
+        client.wait_for_peers(&connection)?;
+
+        let handle = client.peers.handle();
+        self.block_on(async {
+            let mut progress_at = Instant::now();
+            while progress_at.elapsed() < PROGRESS_TIMEOUT
+                && !handle.company().await.nodes.is_empty()
+            {
+                for page in handle.holdings(missing.clone()).await {
+                    if missing.remove(&page) {
+                        progress_at = Instant::now();
+                    }
+                }
+                if missing.is_empty() {
+                    return;
+                }
+                tokio::time::sleep(CHECK_INTERVAL).await;
+            }
+        })?;
+
+        if !missing.is_empty() {
+            self.machine.tell(Notice::ReportUndelivered);
+        }
+        Ok(())
+    }
+
+    /// Returns the pages that users need of this member's last report.
+    fn report_pages(&self, store: &Arc<Store>, group: &Document) -> Result<BTreeSet<NarHash>> {
+        let reports = self.within_store().onlooker(group).client()?.reports(store)?;
+        let own = self.machine.keys().attesters()?;
+        let Some(signature) = reports.signatures.iter().find(|signed| own.contains(&signed.key))
+        else {
+            return Ok(BTreeSet::new());
+        };
+
+        let mut pages = Vec::from_iter(signature.page);
+        for set in &group.terms().packages {
+            let Some(first) =
+                signature.report.as_ref().and_then(|report| report.tables.get(&set.nar))
+            else {
+                continue;
+            };
+            let contents = table::read(&|pages| reports.pages.load(pages), *first);
+            let results = contents.entries.into_values().flat_map(serde_json::from_value::<Entry>);
+            pages.extend(contents.pages.into_iter().chain(results.map(|result| result.details)));
+        }
+        Ok(pages.into_iter().map(|page| page.nar).filter(|nar| store.contains(nar)).collect())
+    }
+}
