@@ -1,6 +1,7 @@
 //! Everything that exists only for the programs and the stores of released versions.
 
 pub(crate) mod call_request;
+pub(crate) mod group;
 mod migration;
 pub(crate) mod notices;
 pub(crate) mod origins;

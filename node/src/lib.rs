@@ -11,14 +11,20 @@
 #![forbid(unsafe_code)]
 #![deny(clippy::print_stdout, clippy::print_stderr, clippy::exit)]
 
+#[doc(hidden)]
+pub mod admin;
 mod archives;
 mod builders;
 pub mod compat;
 pub mod config;
+#[doc(hidden)]
+pub mod daemon;
 pub mod evidence;
 #[doc(hidden)]
 pub mod lag;
 pub mod machine;
+#[doc(hidden)]
+pub mod member;
 #[doc(hidden)]
 pub mod namesake;
 mod notices;

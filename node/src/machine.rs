@@ -42,6 +42,8 @@ pub mod notice;
 #[doc(hidden)]
 pub mod origin;
 #[doc(hidden)]
+pub mod own_vote;
+#[doc(hidden)]
 pub mod package_name;
 #[doc(hidden)]
 pub mod prebuilt;
@@ -77,11 +79,6 @@ pub use self::{
         Result, SetError,
     },
     frontend::{Cost, Event, Frontend, Unattended},
-    group::{
-        drafting::{Changes, Member},
-        member_builds::GroupBuild,
-        pushing::{Archives, Pushed},
-    },
     inspect::{
         catalogue::{Entry, Match, Supply},
         outdated::Outdated,
@@ -108,7 +105,10 @@ pub use self::{
     worker::worker,
 };
 use self::{notice::Notice, request::Request};
-pub use crate::compat::call_request::CallRequest;
+pub use crate::compat::{
+    call_request::CallRequest,
+    group::{Archives, Changes, GroupBuild, Member, Pushed},
+};
 pub use local::ignored::Gap;
 #[doc(inline)]
 pub use sync::{COMMAND_CAPACITY, JoinPlan, LocalNode, Reach, Standing};
@@ -168,10 +168,10 @@ pub struct Machine {
     /// The program that evaluates, compiles and builds.
     workers: PathBuf,
     builtin: Builtin,
-    frontend: Arc<dyn Frontend>,
+    pub(crate) frontend: Arc<dyn Frontend>,
     config_file: PathBuf,
     cache: Arc<OnceLock<Cache>>,
-    peers: sync::Peers,
+    pub(crate) peers: sync::Peers,
     /// The sets of the group whose files in the cache were checked recently, with that time.
     checked_sets: Arc<Mutex<BTreeMap<NarHash, Instant>>>,
 }
@@ -227,7 +227,7 @@ impl Machine {
         self.frontend.notify(event);
     }
 
-    fn tell(&self, notice: Notice<'_>) {
+    pub(crate) fn tell(&self, notice: Notice<'_>) {
         self.frontend.notice(notice);
     }
 }
@@ -262,7 +262,7 @@ impl Call {
     }
 
     /// Runs a blocking function until it returns or the user interrupts it.
-    fn block_on_thread<T: Send + 'static>(
+    pub(crate) fn block_on_thread<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {

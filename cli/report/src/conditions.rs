@@ -13,7 +13,8 @@ use std::sync::Arc;
 use node::{
     attest::{self, AttestError},
     control::NodeClient,
-    machine::{Call, group::duties::FREE_BYTES_MIN, notice::FalseEntry},
+    daemon::FREE_BYTES_MIN,
+    machine::{Call, notice::FalseEntry},
 };
 use platform::files::free_space;
 use protocol::plain::escape_line;

@@ -1,6 +1,6 @@
 //! Describes the work that a node does for its group.
 
-use node::machine::group::duties::Duties;
+use node::daemon::Duties;
 
 use crate::output;
 

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use node::machine::votes::judging::needs_own_vote;
+use node::machine::own_vote::needs_own_vote;
 use protocol::{
     id::ActionId,
     name::Name,

@@ -8,7 +8,7 @@ use std::{
 };
 
 use node::{
-    machine::{Call, FetchPlan, FetchRequest, votes::judging::needs_own_vote},
+    machine::{Call, FetchPlan, FetchRequest, own_vote::needs_own_vote},
     substitute,
     sync::Depth,
 };

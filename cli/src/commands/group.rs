@@ -13,11 +13,8 @@ use std::{
 };
 
 use node::{
-    machine::{
-        MemberError,
-        group::{pushing, updates},
-        prebuilt,
-    },
+    machine::{MemberError, group::updates, prebuilt},
+    member::pushing,
     shell::quote,
     sync::Depth,
 };

@@ -8,7 +8,8 @@ use std::{
 
 use node::{
     attest::ties::Ties,
-    machine::{self, Call, Pushed, group::pushing, inspect::catalogue, votes::summaries},
+    machine::{self, Call, Pushed, inspect::catalogue, votes::summaries},
+    member::pushing,
     mirror::{Address, invitation::Invitation},
     shell::quote,
 };

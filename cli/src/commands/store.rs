@@ -306,8 +306,8 @@ fn gc(
         true
     };
     // This command must also free the disk of a store whose index or settings are broken.
-    let keep = node::machine::group::duties::owed_archives(&context.call().unattended(), store)
-        .unwrap_or_else(|error| {
+    let keep =
+        node::daemon::owed_archives(&context.call().unattended(), store).unwrap_or_else(|error| {
             let cause = CliError::from(error).summary().0;
             context.tell(&output::plain(&format!(
                 "warning: the group's archives are kept as they were last marked: {cause}"

@@ -1,23 +1,9 @@
-//! Joins, follows and changes a group, and does a member's work.
+//! Joins and follows a group, through its client in the crate `sync`.
 
-pub mod admin_key;
-mod agenda;
-mod builder_keys;
 mod client;
-mod disk_space;
-mod drafted_sets;
-pub mod drafting;
-pub mod duties;
-mod envelopes;
 mod joining;
 pub mod links;
-pub mod member_builds;
 mod offered_archives;
-mod own_statements;
-pub mod pushing;
 mod refreshing;
-mod rotation;
-mod survey;
-mod tables;
+mod signers;
 pub mod updates;
-mod upkeep;

@@ -1,12 +1,12 @@
-//! Resolves a name to the place from which its package comes. Nothing here refreshes the group.
+//! The places from which a package can come. `project/resolving.rs` finds the one for a name.
 
 use std::path::{Path, PathBuf};
 
-use eval::{BUILD_FILE, Mode};
+use eval::BUILD_FILE;
 use trust::group::PackageSet;
 
 use crate::{
-    machine::{Call, Machine, Project, Result, package_name::PackageName},
+    machine::Machine,
     release::{self, Reference},
 };
 
@@ -57,51 +57,6 @@ impl PackageOrigin {
     /// Returns the directory of the user's own project.
     pub fn project_root(&self) -> Option<&Path> {
         if let Self::Project(files) = self { Some(&files.root) } else { None }
-    }
-}
-
-#[doc(hidden)]
-impl Call {
-    /// Returns the origin of a name in a project. A package of the group may come from an earlier set,
-    /// if the call allows that.
-    pub fn resolve(
-        &self,
-        project: &Project,
-        name: Option<&str>,
-        mode: Mode,
-    ) -> Result<PackageOrigin> {
-        if let Some(text) = name
-            && let Ok(package) = PackageName::parse(text, project.file.as_deref())
-            && let Some(reference) = package.as_release()
-            && !self.defines(project, name)?
-        {
-            return Ok(PackageOrigin::Release(reference));
-        }
-        self.resolve_attribute(project, name, mode)
-    }
-
-    /// Like [`Call::resolve`], for a name that is no release.
-    pub(crate) fn resolve_attribute(
-        &self,
-        project: &Project,
-        name: Option<&str>,
-        mode: Mode,
-    ) -> Result<PackageOrigin> {
-        self.refresh_for_released_project(project)?;
-
-        let attribute = selected(name);
-        let origin = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
-        let (PackageOrigin::Group(set), Some(attribute), Mode::Build) = (&origin, attribute, mode)
-        else {
-            return Ok(origin);
-        };
-
-        self.check_offered(set, attribute)?;
-        // A pin names its set.
-        if project.file.is_some() {
-            return Ok(origin);
-        }
-        Ok(PackageOrigin::Group(self.set_with_accepted(set, attribute)?))
     }
 }
 

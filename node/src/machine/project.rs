@@ -7,6 +7,7 @@ mod last_accepted;
 pub(crate) mod locating;
 mod package_sets;
 pub(crate) mod read_outputs;
+mod resolving;
 mod set_directories;
 pub mod setup;
 mod uncommitted;

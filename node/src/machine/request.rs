@@ -5,6 +5,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use serde_json::Value;
 use sync::{Depth, SyncState};
 use tokio::time::Instant;
+use trust::group::Document;
 
 use super::{
     AuthorLink, BuildOptions, Call, Frontend, Machine,
@@ -151,6 +152,15 @@ impl Call {
         self.without_builds().with(|request| {
             request.offline = true;
             request.sync_state = SyncState::default();
+        })
+    }
+
+    /// Returns a silent call that judges by the group's policy, and builds nothing.
+    pub(crate) fn onlooker(&self, group: &Document) -> Self {
+        self.unattended().without_builds().with(|request| {
+            request.policy = Some(group.terms().policy.clone());
+            request.is_for_others = true;
+            request.limit.deadline = None;
         })
     }
 

@@ -11,10 +11,11 @@ use local::cache::Cache;
 use mirror::Address;
 use protocol::key::AttesterKey;
 use serde_json::Value;
+use store::Store;
 
 use crate::{
-    Cancellation, Error, Event, GroupFiles, Observer, Peers, Result, SyncState, events::Muted,
-    supplier::on_thread,
+    Cancellation, Error, Event, GroupFiles, LocalNode, Observer, Peers, Result, SyncState,
+    events::Muted, supplier::on_thread,
 };
 
 /// The client of one group. It is cheap to create and to clone. All methods block.
@@ -77,6 +78,12 @@ impl GroupClient {
     /// Returns a client that sends no events.
     pub(crate) fn muted(&self) -> Self {
         Self { observer: Arc::new(Muted(self.observer.clone())), ..self.clone() }
+    }
+
+    /// Starts a temporary node with the user's settings.
+    pub(crate) fn start_node(&self, store: &Arc<Store>, is_brief: bool) -> Result<LocalNode> {
+        let own = self.files.keys().attester()?;
+        self.peers.start_node(store, &self.settings.network, own, self.observer.clone(), is_brief)
     }
 
     pub(crate) fn notify(&self, event: Event<'_>) {

@@ -27,6 +27,8 @@ mod peers;
 mod privacy;
 mod refresh;
 mod sets;
+mod standing;
+mod state;
 pub mod supplier;
 mod view;
 mod voters;
@@ -41,8 +43,9 @@ pub use self::{
     files::GroupFiles,
     pages::PageStore,
     peers::{NodeGuard, Peers},
-    refresh::{CurrentMirrors, Depth, LastRefresh, News, Patience, SyncState, Unreached},
+    refresh::{CurrentMirrors, News},
     sets::{DeliveredSets, RECENT_SETS, is_hurried},
+    state::{Depth, LastRefresh, Patience, SyncState, Unreached},
     view::{
         View,
         reports::{Accepted, Reports},
@@ -51,5 +54,5 @@ pub use self::{
 pub use self::{
     joining::JoinPlan,
     peers::{COMMAND_CAPACITY, LocalNode, Reach},
-    voters::Standing,
+    standing::Standing,
 };

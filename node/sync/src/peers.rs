@@ -14,10 +14,11 @@ use net::{
     driver::{Command, Driver, FAREWELL_TIMEOUT, NodeEvent, execute::Requester},
     handle::Handle,
 };
+use protocol::key::AttesterKey;
 use store::Store;
 use tokio::{runtime::Runtime, sync::mpsc, task::JoinHandle};
 
-use crate::{Event, GroupClient, Result};
+use crate::{Event, Observer, Result};
 
 /// Capacity of a node's command channel.
 pub const COMMAND_CAPACITY: usize = 64;
@@ -150,26 +151,29 @@ impl Peers {
         let commands = self.temporary().access.as_ref()?.commands.upgrade()?;
         (!commands.is_closed()).then_some(NodeClient::InProcess(commands))
     }
-}
 
-impl GroupClient {
     /// Starts a node that accepts no incoming connections. With `is_brief`, it skips long feeds until
     /// a client needs them.
-    pub(crate) fn start_node(&self, store: &Arc<Store>, is_brief: bool) -> Result<LocalNode> {
+    pub(crate) fn start_node(
+        &self,
+        store: &Arc<Store>,
+        network: &net::Config,
+        own: Option<AttesterKey>,
+        observer: Arc<dyn Observer>,
+        is_brief: bool,
+    ) -> Result<LocalNode> {
         let is_brief = Arc::new(AtomicBool::new(is_brief));
-        let config = net::Config { listen: Some(Vec::new()), ..self.settings.network.clone() };
-        let own = self.files.keys().attester()?;
+        let config = net::Config { listen: Some(Vec::new()), ..network.clone() };
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let (commands, heard) = mpsc::channel(COMMAND_CAPACITY);
-        let observer = self.observer.clone();
         let note = move |event: NodeEvent| observer.notify(Event::Node(&event));
 
         let running = {
             let _entered = runtime.enter();
             let driver =
                 Driver::new(store.clone(), &config, &[], own, note)?.with_brevity(is_brief.clone());
-            self.peers.temporary().access = Some(LocalAccess {
+            self.temporary().access = Some(LocalAccess {
                 commands: commands.downgrade(),
                 requester: driver.requester(),
                 is_brief,
@@ -179,7 +183,7 @@ impl GroupClient {
 
         let node =
             LocalNode { commands, running: Some(Arc::new(RunningNode { runtime, running })) };
-        if let Some(kept) = &mut self.peers.temporary().kept {
+        if let Some(kept) = &mut self.temporary().kept {
             kept.push(node.clone());
         }
         Ok(node)

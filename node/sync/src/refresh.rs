@@ -1,5 +1,5 @@
-//! Asks the mirrors and the nodes for new versions of the group and for new votes, and remembers
-//! who was silent. `round.rs` has the order of the requests, and `versions.rs` adopts a version.
+//! Asks the mirrors and the nodes for new versions of the group and for new votes. `round.rs` has
+//! the order of the requests, and `versions.rs` adopts a version.
 
 mod branches;
 mod mirrors;
@@ -8,23 +8,21 @@ mod round;
 pub(crate) mod versions;
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use attest::key::Doubt;
-use mirror::{Address, Fault, LightFeeds, Mirrors};
 use net::{control::NodeClient, driver::NodeStatus, peers::PeersFile};
 use store::Store;
 use trust::group::{Document, GroupError};
 
 pub use self::mirrors::CurrentMirrors;
 pub(crate) use self::mirrors::advance;
-use self::{
-    nodes::NodesAsked,
-    round::{Round, Task},
+use self::round::{Round, Task};
+use crate::{
+    Depth, Error, Event, GroupClient, LastRefresh, Patience, Result, SyncState, state::lock,
 };
-use crate::{Error, Event, GroupClient, Result};
 
 /// Maximum age of a refresh that is not repeated.
 const RECENT_AGE_MAX: Duration = Duration::from_secs(30);
@@ -32,103 +30,12 @@ const RECENT_AGE_MAX: Duration = Duration::from_secs(30);
 /// Maximum time for which [`Patience::Listing`] waits for an answer.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The part of the members' feeds that a client downloads.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Depth {
-    /// The last report of each long feed. If this machine cannot rely on reports, it gets the votes.
-    Reports,
-    /// The parts of long feeds that its verdicts need.
-    #[default]
-    Votes,
-    WholeFeeds,
-}
-
-/// The time that the sources get to answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Patience {
-    /// One second, for a caller that accepts no bytes.
-    Listing,
-    Normal,
-    /// The timeouts and retries of fetches.
-    Long,
-}
-
 /// The change that a refresh has brought.
 #[must_use]
 #[derive(Default)]
 pub struct News {
     /// The version before the refresh, if the client has adopted a later one.
     pub replaced: Option<Document>,
-}
-
-/// The last refresh of a group. All clones share it.
-#[derive(Clone, Default)]
-pub struct SyncState(Arc<Mutex<Option<LastRefresh>>>);
-
-/// The sources that a refresh has asked, and their answers.
-#[derive(Clone)]
-pub struct LastRefresh {
-    /// The time at which the sources were asked for new versions.
-    at: Instant,
-    depth: Depth,
-    patience: Patience,
-    /// `None` if the client is offline.
-    pub(crate) mirrors: Option<Arc<Mirrors>>,
-    /// `false` if the group has only nodes.
-    has_mirrors: bool,
-    /// The first fault of each mirror.
-    faults: Arc<Mutex<Vec<Arc<Fault>>>>,
-    pub(crate) light: Option<Arc<LightFeeds>>,
-    pub(crate) nodes: NodesAsked,
-}
-
-/// A source that may have votes or archives which it has not sent.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Unreached {
-    Mirror(Address),
-    Nodes,
-}
-
-impl SyncState {
-    pub fn last(&self) -> Option<LastRefresh> {
-        lock(&self.0).clone()
-    }
-
-    pub(crate) fn set(&self, last: Option<LastRefresh>) {
-        *lock(&self.0) = last;
-    }
-}
-
-impl LastRefresh {
-    pub fn mirrors(&self) -> Option<Arc<Mirrors>> {
-        self.mirrors.clone()
-    }
-
-    pub fn has_working_mirror(&self) -> bool {
-        self.has_mirrors && self.mirrors.as_ref().is_some_and(|mirrors| !mirrors.is_cut_off())
-    }
-
-    /// Returns the first fault of each mirror, or `None` if the client is offline.
-    pub fn faults(&self) -> Option<Vec<Arc<Fault>>> {
-        self.mirrors.as_ref()?;
-        Some(lock(&self.faults).clone())
-    }
-
-    /// Returns `true` if the client is online, but neither a mirror nor a node works.
-    pub fn is_cut_off(&self) -> bool {
-        self.mirrors.is_some() && !self.has_working_mirror() && !self.nodes.has_answer
-    }
-
-    pub fn unreached(&self) -> Option<Unreached> {
-        if let Some(mirror) = self.mirrors.as_ref()?.unreached() {
-            return Some(Unreached::Mirror(mirror));
-        }
-        if self.is_cut_off() { Some(Unreached::Nodes) } else { None }
-    }
-}
-
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl GroupClient {

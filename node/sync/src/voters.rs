@@ -10,21 +10,11 @@ use protocol::{evidence::Evidence, id::bare, name::Name};
 use serde_json::Value;
 use store::Store;
 use trust::{
-    group::Document,
     policy::Policy,
     roster::{Attester, Roster},
 };
 
-use crate::{Error, GroupClient, Result, checkpoints::Gaps};
-
-/// The state of the group.
-pub struct Standing {
-    pub document: Document,
-    /// The members under the group's policy, whatever policy the user has.
-    pub trust: TrustState,
-    /// The first fault of each mirror in the last round, or `None` if they were not asked.
-    pub faults: Option<Vec<Arc<mirror::Fault>>>,
-}
+use crate::{Error, GroupClient, Result, Standing, checkpoints::Gaps};
 
 impl GroupClient {
     /// Returns a client with another policy. `None` means that of the group.

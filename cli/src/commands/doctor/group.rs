@@ -1,6 +1,6 @@
 //! Checks who decides in the store's group, and what a single key could do to it.
 
-use node::machine::{Call, group::pushing};
+use node::{machine::Call, member::pushing};
 use report::{agreement, exit::CliError};
 
 use super::{Check, State};

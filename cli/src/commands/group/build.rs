@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
-use node::machine::{GroupBuild, group::member_builds::GroupWork};
+use node::member::builds::{GroupBuild, GroupWork};
 use protocol::{name::Name, plain::escape_line};
 use report::{exit::CliError, output};
 use serde_json::json;

@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 
-use node::machine::{Changes, MemberError, group::pushing};
+use node::{
+    machine::{Changes, MemberError},
+    member::pushing,
+};
 use report::exit::{CliError, Code};
 
 use super::{draft::Draft, join::tell_how_to_publish, review_draft, warn_of_exposed_admin};

@@ -3,10 +3,9 @@
 use std::{path::PathBuf, time::Duration};
 
 use node::{
-    machine::{
-        Changes, Member, Project,
-        group::{drafting::Additions, pushing},
-    },
+    admin::drafting::Additions,
+    machine::{Changes, Member, Project},
+    member::pushing,
     mirror::Address,
 };
 use protocol::{key::AttesterKey, name::Name, ticket::Ticket};

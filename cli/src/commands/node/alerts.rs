@@ -3,8 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use node::{
+    daemon::Lookout,
     judgement::TrustState,
-    machine::{Call, group::duties::Lookout, release::verifying::sha256},
+    machine::{Call, release::verifying::sha256},
 };
 use report::{
     agreement,

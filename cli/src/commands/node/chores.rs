@@ -8,15 +8,10 @@ use std::{
 };
 
 use node::{
+    daemon::{Follower, Keeper, Kept, Lookout, Reporter, Worked, Worker},
     driver::NodeEvent,
-    machine::{
-        Error, Event, Frontend, Reach,
-        group::{
-            duties::{Follower, Keeper, Kept, Lookout, Reporter, Worked, Worker},
-            pushing,
-        },
-        notice::Notice,
-    },
+    machine::{Error, Event, Frontend, Reach, notice::Notice},
+    member::pushing,
     net::vitals::Vitals,
 };
 use platform::files::{ChangeStamp, change_stamp};

@@ -40,7 +40,7 @@ impl Run {
         }
         let log = self.log.clone().unwrap_or_else(|| context.machine.home().join("node.log"));
         context.machine.create_home()?;
-        let mut duties = node::machine::group::duties::Duties::read(&call)?;
+        let mut duties = node::daemon::Duties::read(&call)?;
         // A background process cannot prompt for a passphrase.
         if self.watch
             && !crate::passphrase::has_passphrase_file()

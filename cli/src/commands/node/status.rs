@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use node::{Machine, control::NodeClient, driver::NodeStatus, machine::group::duties::Duties};
+use node::{Machine, control::NodeClient, daemon::Duties, driver::NodeStatus};
 use report::{
     conditions::{self, Condition, Kind},
     exit::CliError,

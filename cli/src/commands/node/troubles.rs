@@ -6,9 +6,7 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use node::{
-    driver::restart::RESTARTED, machine::group::duties::Kept, net::vitals::Fault, records::Records,
-};
+use node::{daemon::Kept, driver::restart::RESTARTED, net::vitals::Fault, records::Records};
 use report::{
     conditions::{Condition, Kind, records},
     output,

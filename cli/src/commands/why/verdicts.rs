@@ -8,9 +8,10 @@ use node::{
     machine::{
         Call,
         inspect::namesakes::Search,
-        list_sources, prebuilt, ran_without_outputs,
+        list_sources,
+        own_vote::needs_own_vote,
+        prebuilt, ran_without_outputs,
         votes::{
-            judging::needs_own_vote,
             listings::Label,
             packages::{JudgedPackage, Status, Step},
             programs::SignedVerdict,

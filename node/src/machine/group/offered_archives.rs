@@ -45,7 +45,7 @@ impl Machine {
         self.offer_archives(store, nars)
     }
 
-    pub(super) fn offer_archives(
+    pub(crate) fn offer_archives(
         &self,
         store: &Store,
         nars: impl IntoIterator<Item = NarHash>,
@@ -59,7 +59,7 @@ impl Machine {
         Ok(())
     }
 
-    pub(super) fn offered(&self) -> Result<BTreeSet<NarHash>> {
+    pub(crate) fn offered(&self) -> Result<BTreeSet<NarHash>> {
         let marks = match fs::read_dir(self.home().join(OFFERED)) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(BTreeSet::new()),
             marks => marks?,

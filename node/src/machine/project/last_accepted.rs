@@ -21,7 +21,7 @@ use crate::{
     lag::{self, Decision, Hindrance, Lag, SETS_BEHIND_MAX, Urgency},
     machine::{
         Call, Error, MemberError, PackageOrigin, Result, error::extra::ExtraError, notice::Notice,
-        purpose::SetChoice, votes::judging::needs_own_vote,
+        own_vote::needs_own_vote, purpose::SetChoice,
     },
     trails::{Step, Trail},
 };

@@ -15,7 +15,6 @@ use trust::{
     policy::Policy,
     provenance::Source,
     roster::{Roster, SELF},
-    verdict::{RuleDetails, RuleStatus, Verdict, VoterStatus},
 };
 
 use crate::{
@@ -198,27 +197,6 @@ impl Call {
 /// stopped, or is still running. Such an action has a log.
 pub fn ran_without_outputs(store: &Store, action: &ActionId) -> Result<bool> {
     Ok(store.realisation(action)?.is_none() && store.log_path(action).exists())
-}
-
-/// Returns `true` if the votes of all other builders would not be enough for a verdict's rule.
-pub fn needs_own_vote(verdict: &Verdict) -> bool {
-    fn others_can_meet(rule: &RuleStatus) -> bool {
-        if rule.met {
-            return true;
-        }
-
-        match &rule.is {
-            RuleDetails::Voter { status, .. } => {
-                rule.rule != SELF && !matches!(status, VoterStatus::Ineligible(_))
-            }
-            RuleDetails::AtLeast { need, of, .. } => {
-                of.iter().filter(|part| others_can_meet(part)).count() >= *need
-            }
-        }
-    }
-
-    let Verdict { reasoning, .. } = verdict;
-    reasoning.missing.iter().any(|name| name.as_str() == SELF) && !others_can_meet(&reasoning.rule)
 }
 
 /// Adds the attesters to the result of [`trust::provenance::Provenance::sources`].

@@ -13,12 +13,11 @@ use protocol::secret::Secret;
 use store::Store;
 use trust::group::Chain;
 
-use super::{
-    Depth, LISTING_TIMEOUT, LastRefresh, Patience, RECENT_AGE_MAX, lock, nodes::NodesAsked,
-};
+use super::{Depth, LISTING_TIMEOUT, LastRefresh, Patience, RECENT_AGE_MAX};
 use crate::{
     Event, GroupClient, Result,
     files::link_address,
+    state::{NodesAsked, lock},
     supplier::{Mirrored, on_thread},
 };
 

@@ -9,22 +9,12 @@ use trust::group::{Chain, GroupError};
 use super::{LISTING_TIMEOUT, LastRefresh, Patience, versions};
 use crate::{
     Event, GroupClient, Result,
+    state::NodesAsked,
     supplier::{Supplier as _, UpdateError},
 };
 
 /// Time that nodes get to connect if a mirror has already answered.
 const CONNECT_TIME: Duration = Duration::from_secs(2);
-
-/// The result of asking the nodes.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct NodesAsked {
-    /// `true` if a node of the group has answered, or if the group lists this machine's own node.
-    pub(crate) has_answer: bool,
-    /// `true` if no peer at all has connected, from the group or from outside.
-    pub(crate) is_alone: bool,
-    /// `true` if a named node has not connected.
-    pub(crate) has_absent: bool,
-}
 
 impl GroupClient {
     /// Waits until the store has the votes that the peers of `node` have.

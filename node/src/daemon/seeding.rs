@@ -21,10 +21,10 @@ use trust::group::Document;
 
 use self::room::Room;
 use super::{Duties, FREE_BYTES_MIN, Retry};
-use crate::machine::{
-    Call, Result,
-    group::{
-        survey::{self, Haste, Survey},
+use crate::{
+    machine::{Call, Result},
+    member::{
+        inventory::{self, Haste, Survey},
         upkeep::{self, Age, Limits, Package, Plan, Set, Stored},
     },
 };
@@ -138,7 +138,7 @@ impl Keeper {
         self.failed.retain(|nar, _| !store.contains(nar));
 
         let has_marked = try_mark_old_set(call, store, &duties.group);
-        let stored = survey::stored(store, &duties.group)?;
+        let stored = inventory::stored(store, &duties.group)?;
         let postponed =
             self.failed.iter().filter(|(_, retry)| !retry.is_due()).map(|(nar, _)| *nar);
         let mut plan =
@@ -157,7 +157,7 @@ impl Keeper {
         if duties.seeds {
             offer(call, store, &sets)?;
         }
-        survey::release_old_sets(store, &sets, duties.keeps_history(store)?)?;
+        inventory::release_old_sets(store, &sets, duties.keeps_history(store)?)?;
 
         let is_overdue = now.is_overdue && !self.survey.is_partial;
         let overdue = sets[0].packages.iter().filter(|package| is_overdue && !package.is_accepted);
@@ -268,7 +268,7 @@ pub fn owed_archives(call: &Call, store: &Arc<Store>) -> Result<BTreeSet<NarHash
 
     // A collection must also work while the disk has no room for marks.
     while is_seed && try_mark_old_set(&call, store, &duties.group) {}
-    if let Err(error) = survey::release_old_sets(store, &sets, is_seed) {
+    if let Err(error) = inventory::release_old_sets(store, &sets, is_seed) {
         warn!(%error, "cannot update the marks of old sets");
     }
 
@@ -283,10 +283,10 @@ pub fn owed_archives(call: &Call, store: &Arc<Store>) -> Result<BTreeSet<NarHash
     Ok(owed)
 }
 
-/// Like [`survey::mark_old_set`], but only logs an error, because a disk without room for marks
+/// Like [`inventory::mark_old_set`], but only logs an error, because a disk without room for marks
 /// must still be freed.
 fn try_mark_old_set(call: &Call, store: &Arc<Store>, group: &Document) -> bool {
-    survey::mark_old_set(call, store, group).unwrap_or_else(|error| {
+    inventory::mark_old_set(call, store, group).unwrap_or_else(|error| {
         warn!(%error, "cannot mark the archives of an old set");
         false
     })

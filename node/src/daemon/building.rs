@@ -17,12 +17,10 @@ use trust::{
 
 use super::{Duties, FREE_BYTES_MIN, Retry};
 use crate::{
-    machine::{
-        Call, Error, Reach, Result,
-        group::{
-            agenda::{Agenda, Job},
-            member_builds::take_loss_mark,
-        },
+    machine::{Call, Error, Reach, Result},
+    member::{
+        agenda::{Agenda, Job},
+        builds::take_loss_mark,
     },
     watch::Schedule,
 };

@@ -8,11 +8,9 @@ use store::Assembly;
 use tracing::debug;
 use trust::group::{Document, GroupError, PackageSet, Terms};
 
+use super::{Changes, own_version};
 use crate::{
-    machine::{
-        Allowed, Call, Changes, PackageOrigin, Project, Result, group::drafting::own_version,
-        release::publishing::add_tree,
-    },
+    machine::{Allowed, Call, PackageOrigin, Project, Result, release::publishing::add_tree},
     release::{self, PROJECT},
 };
 

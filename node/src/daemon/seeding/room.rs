@@ -1,6 +1,6 @@
 //! Decides how much of the disk a node's archives may take.
 
-use crate::machine::group::{duties::FREE_BYTES_MIN, upkeep::Limits};
+use crate::{daemon::FREE_BYTES_MIN, member::upkeep::Limits};
 
 /// An eviction frees more than [`FREE_BYTES_MIN`]: an eighth of the archives' size more, within
 /// these bounds. Otherwise, each build on a disk that is full of old sets would fall below that

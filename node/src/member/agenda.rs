@@ -19,7 +19,7 @@ use trust::{
 };
 
 use super::{
-    survey::{self, Examiner, PackageKey},
+    inventory::{self, Examiner, PackageKey},
     tables::{Finding, Tables},
     upkeep::{self, Age, Limits, Package, Set},
 };
@@ -27,9 +27,9 @@ use crate::machine::{Call, PackageOrigin, Result};
 
 /// One attribute of one of the group's sets.
 #[derive(Debug, Clone)]
-pub(super) struct Job {
-    pub(super) set: Arc<PackageSet>,
-    pub(super) attribute: String,
+pub(crate) struct Job {
+    pub(crate) set: Arc<PackageSet>,
+    pub(crate) attribute: String,
     /// `false` if the user has named a package that the group does not build.
     is_listed: bool,
     /// The attribute's position in its set.
@@ -42,10 +42,10 @@ pub(super) struct Job {
 }
 
 /// The remaining jobs of one member.
-pub(super) struct Agenda {
-    pub(super) group: Document,
-    pub(super) member: Name,
-    pub(super) jobs: Vec<Job>,
+pub(crate) struct Agenda {
+    pub(crate) group: Document,
+    pub(crate) member: Name,
+    pub(crate) jobs: Vec<Job>,
     /// `false` if the user has named the packages.
     is_whole: bool,
     turns: Turns,
@@ -57,19 +57,19 @@ pub(super) struct Agenda {
 }
 
 /// The work that a store has already done.
-pub(super) struct Finished {
+pub(crate) struct Finished {
     /// The jobs for which the member's last report has an entry.
-    pub(super) signed: Vec<Job>,
+    pub(crate) signed: Vec<Job>,
     /// The jobs that only an evaluation has shown to be finished.
-    pub(super) unsigned: Vec<Job>,
+    pub(crate) unsigned: Vec<Job>,
     /// The outputs and the sources that are in the store.
-    pub(super) archives: BTreeSet<NarHash>,
+    pub(crate) archives: BTreeSet<NarHash>,
 }
 
 /// The most urgent job, by its index.
-pub(super) struct Turn {
-    pub(super) index: usize,
-    pub(super) duty: Duty,
+pub(crate) struct Turn {
+    pub(crate) index: usize,
+    pub(crate) duty: Duty,
 }
 
 /// The order of jobs. Fields are compared in their order, and the lowest value comes first.
@@ -83,12 +83,12 @@ struct Urgency {
 
 impl Agenda {
     /// Lists the packages of the current and the next set. `only` replaces their attributes.
-    pub(super) fn new(call: &Call, group: Document, member: Name, only: &[String]) -> Result<Self> {
+    pub(crate) fn new(call: &Call, group: Document, member: Name, only: &[String]) -> Result<Self> {
         let begun = attest::now();
         let turns = Turns::from_document(&group);
 
         let mut jobs = Vec::new();
-        for set in survey::live_sets(&group) {
+        for set in inventory::live_sets(&group) {
             call.set_tree(set)?;
             let listed = call.with_list(set)?.attributes;
             let set = Arc::new(set.clone());
@@ -117,7 +117,7 @@ impl Agenda {
 
     /// Removes the jobs for which this store has its own votes and all archives. Adds a job for
     /// each lost output of a replaced set that users still get.
-    pub(super) fn take_finished(&mut self, call: &Call, store: &Arc<Store>) -> Result<Finished> {
+    pub(crate) fn take_finished(&mut self, call: &Call, store: &Arc<Store>) -> Result<Finished> {
         let examiner = Examiner::new(call, store, &self.group)?;
         let mut tables = Tables::new(call, store, &self.group, Default::default())?;
 
@@ -147,10 +147,10 @@ impl Agenda {
         }
 
         if self.is_whole && !sets.is_empty() {
-            sets.extend(survey::past_sets(&examiner, &sets[0])?);
+            sets.extend(inventory::past_sets(&examiner, &sets[0])?);
         }
 
-        let stored = survey::stored(store, &self.group)?;
+        let stored = inventory::stored(store, &self.group)?;
         let plan = upkeep::plan(&sets, &stored, &BTreeSet::new(), Limits::NONE);
         let finished = self.jobs.extract_if(.., |job| {
             plan.build.get(&job.set.nar).is_none_or(|names| !names.contains(&job.attribute))
@@ -159,7 +159,7 @@ impl Agenda {
 
         for set in call.offline_client().known_sets()? {
             if let Some(attributes) = plan.build.get(&set.nar)
-                && survey::live_sets(&self.group).all(|live| live.nar != set.nar)
+                && inventory::live_sets(&self.group).all(|live| live.nar != set.nar)
             {
                 self.add_repairs(call, set, attributes)?;
             }
@@ -197,7 +197,7 @@ impl Agenda {
     }
 
     /// Returns the most urgent job, or `None` if no job is left.
-    pub(super) fn next(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Turn>> {
+    pub(crate) fn next(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Turn>> {
         if let Some(index) = self.jobs.iter().position(|job| job.is_share) {
             return Ok(Some(Turn { index, duty: Duty::Share }));
         }
@@ -251,7 +251,7 @@ impl Agenda {
 }
 
 impl Job {
-    pub(super) fn origin(&self) -> PackageOrigin {
+    pub(crate) fn origin(&self) -> PackageOrigin {
         PackageOrigin::Group(PackageSet::clone(&self.set))
     }
 
@@ -260,7 +260,7 @@ impl Job {
     }
 
     /// Marks the archives that a build has left, and returns its outputs and sources among them.
-    pub(super) fn take_stock(
+    pub(crate) fn take_stock(
         &self,
         call: &Call,
         store: &Arc<Store>,
@@ -277,7 +277,7 @@ impl Job {
 
     /// Notes the job's packages for the next report, if the group has reports. `builder` counts
     /// only the votes of one member.
-    pub(super) fn note(&self, builder: &Call, store: &Arc<Store>) -> Result<()> {
+    pub(crate) fn note(&self, builder: &Call, store: &Arc<Store>) -> Result<()> {
         if self.set.catalogue().is_none() {
             return Ok(());
         }
@@ -285,7 +285,7 @@ impl Job {
     }
 
     /// Returns a call whose time is up as soon as the group no longer asks `member` for this job.
-    pub(super) fn until_withdrawn(&self, call: &Call, member: &Name) -> Call {
+    pub(crate) fn until_withdrawn(&self, call: &Call, member: &Name) -> Call {
         let reader = call.unattended().within_store();
         let member = member.clone();
         let job = self.clone();
@@ -312,7 +312,7 @@ impl Job {
             return Ok(true);
         }
 
-        for live in survey::live_sets(&group).filter(|live| live.nar == self.set.nar) {
+        for live in inventory::live_sets(&group).filter(|live| live.nar == self.set.nar) {
             if !self.is_listed
                 || live.attributes == self.set.attributes
                 || reader.may_be_built(live, &self.attribute)?
@@ -327,17 +327,6 @@ impl Job {
         let evaluation =
             onlooker.evaluate_in(&self.origin(), Some(&self.attribute), Mode::Build)?;
         onlooker.machine.resolve(trust, &evaluation)
-    }
-}
-
-impl Call {
-    /// Returns a silent call that judges by the group's policy, and builds nothing.
-    pub(crate) fn onlooker(&self, group: &Document) -> Self {
-        self.unattended().without_builds().with(|request| {
-            request.policy = Some(group.terms().policy.clone());
-            request.is_for_others = true;
-            request.limit.deadline = None;
-        })
     }
 }
 

@@ -11,7 +11,7 @@ use store::stock::Role;
 
 /// The part that a package set plays in its group today.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Age {
+pub(crate) enum Age {
     Current,
     Waiting,
     /// One of the last few sets, which projects are likely to have locked.
@@ -20,74 +20,74 @@ pub(super) enum Age {
 }
 
 pub(crate) struct Set {
-    pub(super) archive: Output,
-    pub(super) age: Age,
+    pub(crate) archive: Output,
+    pub(crate) age: Age,
     /// An old set has only the packages that users may still get.
-    pub(super) packages: Vec<Package>,
+    pub(crate) packages: Vec<Package>,
     /// The pages of the set's catalogue and tables. The current set also has those of the reports.
-    pub(super) pages: Vec<Output>,
+    pub(crate) pages: Vec<Output>,
 }
 
 /// One attribute of a set, with the archives whose hashes are known so far.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Package {
-    pub(super) attribute: String,
-    pub(super) outputs: Vec<Output>,
-    pub(super) sources: Vec<Output>,
-    pub(super) steps: Vec<NarHash>,
-    pub(super) is_accepted: bool,
+    pub(crate) attribute: String,
+    pub(crate) outputs: Vec<Output>,
+    pub(crate) sources: Vec<Output>,
+    pub(crate) steps: Vec<NarHash>,
+    pub(crate) is_accepted: bool,
     /// `true` if this machine has voted on every step.
-    pub(super) is_voted: bool,
+    pub(crate) is_voted: bool,
     /// `true` if users get this version, because no later one is accepted.
-    pub(super) stands_in: bool,
+    pub(crate) stands_in: bool,
 }
 
 /// An archive in the store.
 pub(crate) struct Stored {
-    pub(super) archive: Output,
+    pub(crate) archive: Output,
     /// `None` if the archive must stay, for example because the store's owner has built it for
     /// themselves.
-    pub(super) role: Option<Role>,
+    pub(crate) role: Option<Role>,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
+pub(crate) struct Limits {
     /// `true` if the machine downloads for others.
-    pub(super) seeds: bool,
+    pub(crate) seeds: bool,
     /// Maximum size of all archives.
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
     /// Maximum size of the group's sets, sources and outputs.
-    pub(super) served_bytes: u64,
+    pub(crate) served_bytes: u64,
     /// The part of `bytes` that only needed archives may take, so that the next build has room.
-    pub(super) headroom: u64,
+    pub(crate) headroom: u64,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Plan {
+pub(crate) struct Plan {
     /// The attributes that a member must build, by their set.
-    pub(super) build: BTreeMap<NarHash, BTreeSet<String>>,
+    pub(crate) build: BTreeMap<NarHash, BTreeSet<String>>,
     /// The most important archive comes first.
-    pub(super) download: Vec<Output>,
-    pub(super) evict: Vec<NarHash>,
+    pub(crate) download: Vec<Output>,
+    pub(crate) evict: Vec<NarHash>,
     /// `true` if the limits are too small for the archives that the store must have.
-    pub(super) lacks_room: bool,
+    pub(crate) lacks_room: bool,
 }
 
 impl Age {
-    pub(super) fn is_live(self) -> bool {
+    pub(crate) fn is_live(self) -> bool {
         matches!(self, Self::Current | Self::Waiting)
     }
 }
 
 impl Package {
     /// Returns the outputs and the sources.
-    pub(super) fn archives(&self) -> impl Iterator<Item = Output> {
+    pub(crate) fn archives(&self) -> impl Iterator<Item = Output> {
         self.outputs.iter().chain(&self.sources).copied()
     }
 }
 
 impl Limits {
-    pub(super) const NONE: Self =
+    pub(crate) const NONE: Self =
         Self { seeds: false, bytes: u64::MAX, served_bytes: u64::MAX, headroom: 0 };
 
     fn has_room(&self, size: u64, is_served: bool) -> bool {
@@ -103,7 +103,7 @@ impl Limits {
 }
 
 /// Returns the archives without which a user cannot install today, or after the next set is due.
-pub(super) fn for_users(sets: &[Set]) -> Vec<Output> {
+pub(crate) fn for_users(sets: &[Set]) -> Vec<Output> {
     let mut archives = Vec::new();
     for set in sets {
         let used = set.packages.iter().filter(|package| set.age.is_live() || package.stands_in);
@@ -119,7 +119,7 @@ pub(super) fn for_users(sets: &[Set]) -> Vec<Output> {
 ///
 /// `sets` begins with the current set, and `stored` with the newest archive. An `unavailable`
 /// archive cannot be downloaded now, so no room is reserved for it.
-pub(super) fn plan(
+pub(crate) fn plan(
     sets: &[Set],
     stored: &[Stored],
     unavailable: &BTreeSet<NarHash>,

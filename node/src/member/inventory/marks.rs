@@ -13,10 +13,8 @@ use tracing::debug;
 use trust::group::Document;
 
 use super::{Examiner, live_sets};
-use crate::machine::{
-    Call, Result,
-    group::upkeep::{Age, Set, Stored},
-};
+use crate::machine::{Call, Result};
+use crate::member::upkeep::{Age, Set, Stored};
 
 /// The list of the sets and the sources that a seed node keeps for projects that have locked an old
 /// set.

@@ -1,6 +1,7 @@
 //! Writes this machine's mirror: archives, the group's documents, feeds, heads and envelopes.
 
 mod batch;
+mod envelopes;
 
 use std::{
     collections::BTreeSet,
@@ -20,11 +21,11 @@ use trust::{
     roster::SELF,
 };
 
-use self::batch::{Batch, FirstPages};
-use crate::machine::{
-    Call, Machine, MemberError, Reach, Result, error::extra::ExtraError,
-    group::envelopes::EnvelopePush,
+use self::{
+    batch::{Batch, FirstPages},
+    envelopes::EnvelopePush,
 };
+use crate::machine::{Call, Machine, MemberError, Reach, Result, error::extra::ExtraError};
 
 /// Maximum size of another member's feed at a builder's home. A forge refuses a whole commit for
 /// one large file.

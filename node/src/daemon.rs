@@ -7,10 +7,10 @@
 //! * `keeping.rs` downloads the accepted archives, and evicts old ones.
 //! * `lookout.rs` notices disagreements.
 
-mod keeping;
-mod lookout;
+mod building;
+mod disputes;
 mod reporting;
-mod working;
+mod seeding;
 
 use std::{
     path::PathBuf,
@@ -25,14 +25,14 @@ use tracing::debug;
 use trust::group::Document;
 
 pub use self::{
-    keeping::{Keeper, Kept, owed_archives},
-    lookout::Lookout,
+    building::{Worked, Worker},
+    disputes::Lookout,
     reporting::{Reported, Reporter},
-    working::{Worked, Worker},
+    seeding::{Keeper, Kept, owed_archives},
 };
-use crate::machine::{
-    Call, Result,
-    group::{pushing, survey},
+use crate::{
+    machine::{Call, Result},
+    member::{inventory, pushing},
 };
 
 /// Interval at which the mirrors are asked. Nodes announce their new versions.
@@ -67,7 +67,7 @@ impl Duties {
     /// Returns `true` if the store keeps the sources of all sets. A former seed node does so until
     /// its owner sets the size to 0.
     fn keeps_history(&self, store: &Store) -> Result<bool> {
-        Ok(self.seeds || !self.is_size_stated && survey::has_seeded(store)?)
+        Ok(self.seeds || !self.is_size_stated && inventory::has_seeded(store)?)
     }
 
     /// Returns `None` if the store has joined no group.

@@ -23,15 +23,13 @@ use trust::{
     turns::Duty,
 };
 
+use super::{
+    agenda::{Agenda, Job},
+    disk_space::Space,
+    reports::signing,
+};
 use crate::machine::{
-    BuildOptions, Call, Error, MemberError, Reach, Result,
-    group::{
-        agenda::{Agenda, Job},
-        disk_space::Space,
-    },
-    notice::Notice,
-    purpose::Purpose,
-    results::signing,
+    BuildOptions, Call, Error, MemberError, Reach, Result, notice::Notice, purpose::Purpose,
 };
 use crate::realise::RealiseError;
 
@@ -159,7 +157,7 @@ impl Call {
     }
 
     /// Returns a call that shares its builds, and counts only the votes of `member`.
-    pub(super) fn as_member(
+    pub(crate) fn as_member(
         &self,
         member: &Name,
         jobs: Option<usize>,
@@ -286,7 +284,7 @@ impl Call {
 
     /// Builds a package. Signs a failure that would recur on any machine, so that users do not
     /// repeat it.
-    pub(super) fn build_job(&self, store: &Arc<Store>, job: &Job) -> Result<()> {
+    pub(crate) fn build_job(&self, store: &Arc<Store>, job: &Job) -> Result<()> {
         // A damaged input has left the store, so the next attempt makes it again.
         let mut damaged = BTreeSet::new();
         let mut built = self.build_missing(store, job);
@@ -362,7 +360,7 @@ impl Call {
 
 /// Removes the mark which says that entries of the member's report were lost. Returns `true` if
 /// there was one, so that the finished packages must be noted again.
-pub(super) fn take_loss_mark(store: &Store) -> bool {
+pub(crate) fn take_loss_mark(store: &Store) -> bool {
     match std::fs::remove_file(signing::loss_mark(store.home())) {
         Ok(()) => true,
         Err(error) if error.kind() == ErrorKind::NotFound => false,

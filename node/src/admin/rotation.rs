@@ -5,7 +5,8 @@ use attest::key::KeyFile;
 use protocol::key::AttesterKey;
 use trust::group::Document;
 
-use crate::machine::{Call, Changes, Error, Result, error::extra::ExtraError};
+use super::drafting::Changes;
+use crate::machine::{Call, Error, Result, error::extra::ExtraError};
 
 #[doc(hidden)]
 impl Call {

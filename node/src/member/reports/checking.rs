@@ -31,10 +31,10 @@ use trust::{
     },
 };
 
-use super::details;
 use crate::machine::{
     Call, Error, PackageOrigin, Result,
     notice::{FalseEntry, Notice},
+    results::details,
 };
 
 /// Time after which a command checks no further entry. The next one goes on from there.

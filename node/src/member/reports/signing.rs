@@ -35,7 +35,7 @@ use trust::{
 use self::due::Previous;
 use super::{
     checking,
-    details::{self, Note},
+    notes::{self, Note},
 };
 use crate::machine::{Call, Reach, Result};
 
@@ -199,7 +199,7 @@ impl<'d> Drafter<'d> {
             }
         }
 
-        for file in details::note_files(self.page_store.store.home()) {
+        for file in notes::note_files(self.page_store.store.home()) {
             let note = match Note::read(&file) {
                 Ok(note) => note,
                 // The member's next round notes the package again.

@@ -28,9 +28,10 @@ use trust::{
 };
 
 use crate::machine::{
-    Call, Error, PackageOrigin, ProjectError, Result, group::upkeep::Package,
-    project::read_outputs::ROUNDS_MAX, release::publishing::add_tree,
+    Call, Error, PackageOrigin, ProjectError, Result, project::read_outputs::ROUNDS_MAX,
+    release::publishing::add_tree,
 };
+use crate::member::upkeep::Package;
 
 /// Examines packages by the votes that the store has now.
 pub(crate) struct Examiner<'s> {

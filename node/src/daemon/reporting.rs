@@ -11,7 +11,10 @@ use protocol::id::GroupId;
 use store::Store;
 use trust::group::Document;
 
-use crate::machine::{Call, Result, notice::FalseEntry, results::details::note_files};
+use crate::{
+    machine::{Call, Result, notice::FalseEntry},
+    member::reports::notes::note_files,
+};
 
 /// Maximum time for which checks delay this member's own report.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(2);

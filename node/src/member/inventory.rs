@@ -1,11 +1,11 @@
 //! Collects the facts for `upkeep.rs`: the archives of the group's packages, and those in the
 //! store.
 //!
-//! This file walks through the sets. `examiner.rs` finds and marks the archives of one package, and
+//! This file walks through the sets. `scanner.rs` finds and marks the archives of one package, and
 //! `marks.rs` reads those marks to tell which archives may be evicted.
 
-mod examiner;
 mod marks;
+mod scanner;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,10 +18,10 @@ use store::Store;
 use sync::RECENT_SETS;
 use trust::group::{Document, PackageSet, catalogue::Offer};
 
-use self::examiner::Examined;
-pub(super) use self::{
-    examiner::Examiner,
+use self::scanner::Examined;
+pub(crate) use self::{
     marks::{has_seeded, mark_old_set, release_old_sets, stored},
+    scanner::Examiner,
 };
 use super::{
     tables::{Finding, Memory, Tables},
@@ -40,29 +40,29 @@ const PAST_LIFETIME: Duration = Duration::from_hours(24);
 
 /// An attribute of one set.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct PackageKey {
-    pub(super) set: NarHash,
-    pub(super) attribute: String,
+pub(crate) struct PackageKey {
+    pub(crate) set: NarHash,
+    pub(crate) attribute: String,
 }
 
 /// The results of the last survey, which the next one reuses as long as they are current.
 #[derive(Default)]
-pub(super) struct Survey {
+pub(crate) struct Survey {
     examined: BTreeMap<PackageKey, Examined>,
     tables: Memory,
     /// `true` if some packages were not evaluated, for lack of time or because pages are on their
     /// way.
-    pub(super) is_partial: bool,
+    pub(crate) is_partial: bool,
     /// `true` if the time ran out, so that another survey can make progress at once.
-    pub(super) has_more: bool,
+    pub(crate) has_more: bool,
 }
 
 /// The limits of a survey by a running node, which can leave packages to its next survey.
-pub(super) struct Haste {
+pub(crate) struct Haste {
     /// The time after which no further package is evaluated, if its set has tables.
-    pub(super) end: Instant,
+    pub(crate) end: Instant,
     /// The archives whose download has failed. Any other missing page is expected soon.
-    pub(super) failed: BTreeSet<NarHash>,
+    pub(crate) failed: BTreeSet<NarHash>,
 }
 
 /// One survey in progress.
@@ -75,19 +75,19 @@ struct Surveyor<'s> {
 }
 
 /// Returns the current set, and the waiting one if there is one.
-pub(super) fn live_sets(group: &Document) -> impl Iterator<Item = &PackageSet> {
+pub(crate) fn live_sets(group: &Document) -> impl Iterator<Item = &PackageSet> {
     let current = group.packages(attest::now());
     group.terms().packages.iter().skip_while(move |set| *set != current)
 }
 
 /// Returns the replaced sets, with the packages that users may get instead of those in `current`.
-pub(super) fn past_sets(examiner: &Examiner<'_>, current: &Set) -> Result<Vec<Set>> {
+pub(crate) fn past_sets(examiner: &Examiner<'_>, current: &Set) -> Result<Vec<Set>> {
     Surveyor::new(examiner, Survey::default(), None)?.add_past(current, 0)
 }
 
 impl Survey {
     /// Returns all sets of the group, with the current one first.
-    pub(super) fn take(
+    pub(crate) fn take(
         &mut self,
         call: &Call,
         store: &Arc<Store>,

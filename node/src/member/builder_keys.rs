@@ -1,14 +1,12 @@
 //! The keys of members that have no disk of their own.
 
 use std::{
-    collections::BTreeSet,
     fs,
     io::{self, Write as _},
     path::Path,
 };
 
 use attest::key::KeyFile;
-use local::records::Records;
 use mirror::diskless;
 use platform::paths::Real as _;
 use protocol::key::AttesterKey;
@@ -17,9 +15,6 @@ use tracing::warn;
 use trust::group::Document;
 
 use crate::machine::{Machine, MemberError, Result, error::extra::ExtraError};
-
-/// The name of the only record in `signers.json`.
-const RECORD: &str = "keys";
 
 impl Machine {
     /// Creates the key of a builder without a disk, and makes `place` its home.
@@ -53,15 +48,6 @@ impl Machine {
         Ok(key.attester())
     }
 
-    fn signers_file(&self) -> Records {
-        Records(self.home().join("signers.json"))
-    }
-
-    /// Returns the keys from files that have signed this store's builds.
-    pub(crate) fn own_signers(&self) -> Result<BTreeSet<AttesterKey>> {
-        Ok(self.signers_file().read()?.remove(RECORD).unwrap_or_default())
-    }
-
     /// Records that a key from a file is about to sign this store's builds. Other machines cannot
     /// tell that two members have signed one execution, so this fails if another member signs them.
     pub(super) fn sign_as(
@@ -88,9 +74,7 @@ impl Machine {
         }
 
         if !signers.contains(&key) {
-            self.signers_file().change::<BTreeSet<_>, _>(|all| {
-                all.entry(RECORD.into()).or_default().insert(key)
-            })?;
+            self.add_signer(key)?;
         }
         Ok(())
     }

@@ -1,7 +1,8 @@
-//! Drafts and signs the versions of a group. `drafted_sets.rs` chooses their package sets.
+//! Drafts and signs the versions of a group. `sets.rs` chooses their package sets.
 
 mod mirror_access;
 mod policy;
+mod sets;
 
 use std::time::Duration;
 

@@ -1,0 +1,52 @@
+//! Resolves a name to the place from which its package comes. Nothing here refreshes the group.
+
+use eval::Mode;
+
+use crate::machine::{
+    Call, PackageOrigin, Project, Result, origin::selected, package_name::PackageName,
+};
+
+#[doc(hidden)]
+impl Call {
+    /// Returns the origin of a name in a project. A package of the group may come from an earlier set,
+    /// if the call allows that.
+    pub fn resolve(
+        &self,
+        project: &Project,
+        name: Option<&str>,
+        mode: Mode,
+    ) -> Result<PackageOrigin> {
+        if let Some(text) = name
+            && let Ok(package) = PackageName::parse(text, project.file.as_deref())
+            && let Some(reference) = package.as_release()
+            && !self.defines(project, name)?
+        {
+            return Ok(PackageOrigin::Release(reference));
+        }
+        self.resolve_attribute(project, name, mode)
+    }
+
+    /// Like [`Call::resolve`], for a name that is no release.
+    pub(crate) fn resolve_attribute(
+        &self,
+        project: &Project,
+        name: Option<&str>,
+        mode: Mode,
+    ) -> Result<PackageOrigin> {
+        self.refresh_for_released_project(project)?;
+
+        let attribute = selected(name);
+        let origin = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
+        let (PackageOrigin::Group(set), Some(attribute), Mode::Build) = (&origin, attribute, mode)
+        else {
+            return Ok(origin);
+        };
+
+        self.check_offered(set, attribute)?;
+        // A pin names its set.
+        if project.file.is_some() {
+            return Ok(origin);
+        }
+        Ok(PackageOrigin::Group(self.set_with_accepted(set, attribute)?))
+    }
+}

@@ -1,0 +1,110 @@
+//! What a client remembers of its last refresh: how much it has asked for, and who was silent.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Instant,
+};
+
+use mirror::{Address, Fault, LightFeeds, Mirrors};
+
+/// The part of the members' feeds that a client downloads.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Depth {
+    /// The last report of each long feed. If this machine cannot rely on reports, it gets the votes.
+    Reports,
+    /// The parts of long feeds that its verdicts need.
+    #[default]
+    Votes,
+    WholeFeeds,
+}
+
+/// The time that the sources get to answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Patience {
+    /// One second, for a caller that accepts no bytes.
+    Listing,
+    Normal,
+    /// The timeouts and retries of fetches.
+    Long,
+}
+
+/// The last refresh of a group. All clones share it.
+#[derive(Clone, Default)]
+pub struct SyncState(Arc<Mutex<Option<LastRefresh>>>);
+
+/// The sources that a refresh has asked, and their answers.
+#[derive(Clone)]
+pub struct LastRefresh {
+    /// The time at which the sources were asked for new versions.
+    pub(crate) at: Instant,
+    pub(crate) depth: Depth,
+    pub(crate) patience: Patience,
+    /// `None` if the client is offline.
+    pub(crate) mirrors: Option<Arc<Mirrors>>,
+    /// `false` if the group has only nodes.
+    pub(crate) has_mirrors: bool,
+    /// The first fault of each mirror.
+    pub(crate) faults: Arc<Mutex<Vec<Arc<Fault>>>>,
+    pub(crate) light: Option<Arc<LightFeeds>>,
+    pub(crate) nodes: NodesAsked,
+}
+
+/// The result of asking the nodes.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct NodesAsked {
+    /// `true` if a node of the group has answered, or if the group lists this machine's own node.
+    pub(crate) has_answer: bool,
+    /// `true` if no peer at all has connected, from the group or from outside.
+    pub(crate) is_alone: bool,
+    /// `true` if a named node has not connected.
+    pub(crate) has_absent: bool,
+}
+
+/// A source that may have votes or archives which it has not sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Unreached {
+    Mirror(Address),
+    Nodes,
+}
+
+impl SyncState {
+    pub fn last(&self) -> Option<LastRefresh> {
+        lock(&self.0).clone()
+    }
+
+    pub(crate) fn set(&self, last: Option<LastRefresh>) {
+        *lock(&self.0) = last;
+    }
+}
+
+impl LastRefresh {
+    pub fn mirrors(&self) -> Option<Arc<Mirrors>> {
+        self.mirrors.clone()
+    }
+
+    pub fn has_working_mirror(&self) -> bool {
+        self.has_mirrors && self.mirrors.as_ref().is_some_and(|mirrors| !mirrors.is_cut_off())
+    }
+
+    /// Returns the first fault of each mirror, or `None` if the client is offline.
+    pub fn faults(&self) -> Option<Vec<Arc<Fault>>> {
+        self.mirrors.as_ref()?;
+        Some(lock(&self.faults).clone())
+    }
+
+    /// Returns `true` if the client is online, but neither a mirror nor a node works.
+    pub fn is_cut_off(&self) -> bool {
+        self.mirrors.is_some() && !self.has_working_mirror() && !self.nodes.has_answer
+    }
+
+    pub fn unreached(&self) -> Option<Unreached> {
+        if let Some(mirror) = self.mirrors.as_ref()?.unreached() {
+            return Some(Unreached::Mirror(mirror));
+        }
+        if self.is_cut_off() { Some(Unreached::Nodes) } else { None }
+    }
+}
+
+pub(crate) fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
