@@ -1,178 +1,170 @@
-//! The work that a running node does by itself. Each duty has a method `step`, which the node calls
-//! again and again on a thread of its own, and which returns quickly if nothing has changed.
+//! The work that a running node does by itself.
 //!
-//! * [`Follower`] adopts the group's versions.
-//! * `working.rs` builds the group's packages, if the machine is a member.
+//! Each task has a state and a method `step`, which returns quickly if nothing has changed. The
+//! [`Daemon`] calls it again and again, on a thread of its own. The command line starts the tasks, and
+//! puts their results into words.
+//!
+//! * `following.rs` adopts the group's versions.
+//! * `statements.rs` signs acknowledgements and heads.
+//! * `building.rs` builds the group's packages, if the machine is a member.
 //! * `reporting.rs` signs a member's results, and checks those of the others.
-//! * `keeping.rs` downloads the accepted archives, and evicts old ones.
-//! * `lookout.rs` notices disagreements.
+//! * `seeding.rs` downloads the accepted archives, and evicts old ones.
+//! * `disputes.rs` notices disagreements.
 
 mod building;
 mod disputes;
+mod following;
 mod reporting;
+mod retry;
+mod roles;
 mod seeding;
+mod statements;
 
 use std::{
-    path::PathBuf,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
-use net::driver::Reachable;
-use protocol::name::Name;
+use net::vitals::Vitals;
+use platform::files::{ChangeStamp, change_stamp};
 use store::Store;
-use sync::Depth;
-use tracing::debug;
-use trust::group::Document;
+use tokio::{runtime::Handle, sync::watch, task::JoinSet, time::timeout};
 
 pub use self::{
     building::{Worked, Worker},
     disputes::Lookout,
-    reporting::{Reported, Reporter},
+    following::Follower,
+    reporting::{ReportTask, Reported},
+    roles::{Duties, FREE_BYTES_MIN},
     seeding::{Keeper, Kept, owed_archives},
+    statements::sign_due_statements,
 };
-use crate::{
-    machine::{Call, Result},
-    member::{inventory, pushing},
-};
+use crate::machine::Machine;
 
-/// Interval at which the mirrors are asked. Nodes announce their new versions.
-const MIRROR_INTERVAL: Duration = Duration::from_mins(1);
+/// Interval at which an idle task looks for work.
+const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
-/// Time for which announcements are ignored after one that has brought nothing. Any peer can make
-/// one.
-const FALSE_ALARM_PAUSE: Duration = Duration::from_secs(20);
+/// Interval at which an idle task takes a step although the [`Pulse`] has not changed.
+const QUIET_PAUSE: Duration = Duration::from_secs(10);
 
-/// The disk space that work for others leaves free, in bytes.
-pub const FREE_BYTES_MIN: u64 = 1 << 30;
+/// The pause between two pieces of work, in which garbage can be collected.
+const BUSY_PAUSE: Duration = Duration::from_millis(30);
 
-/// The size up to which a node downloads for others unless its owner has stated one.
-const SEED_BYTES_DEFAULT: u64 = 10 << 30;
+/// Minimum pause after costly work.
+const RESTING_PAUSE: Duration = Duration::from_secs(5);
 
-/// The duties of a store's node in its group.
-pub struct Duties {
-    pub group: Document,
-    /// This machine's name, if it is a member.
-    pub member: Option<Name>,
-    /// `true` for a member whose settings allow it to build and to sign.
-    pub builds: bool,
-    pub seeds: bool,
-    /// Maximum size of the store's archives while the node seeds.
-    pub seed_bytes: u64,
-    /// `true` if the owner has stated that size. Otherwise, inner steps do not count towards it.
-    pub is_size_stated: bool,
-    pub mirror: Option<PathBuf>,
+/// Maximum pause of a task that is slow, or keeps failing.
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The result of one step of a task, which decides the pause before the next one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pace {
+    Idle,
+    /// The task has done something, and may have more to do.
+    Busy,
+    /// The task has done something that is too costly to repeat at once.
+    Resting,
+    Failed,
 }
 
-impl Duties {
-    /// Returns `true` if the store keeps the sources of all sets. A former seed node does so until
-    /// its owner sets the size to 0.
-    fn keeps_history(&self, store: &Store) -> Result<bool> {
-        Ok(self.seeds || !self.is_size_stated && inventory::has_seeded(store)?)
-    }
-
-    /// Returns `None` if the store has joined no group.
-    pub fn read(call: &Call) -> Result<Option<Self>> {
-        let machine = &call.machine;
-        let Some(group) = machine.group()? else { return Ok(None) };
-        let whole = machine.whole_config()?;
-        let config = whole.config();
-        let member = machine.group_files().member_name()?;
-        let stated = whole.node().seed_bytes;
-
-        Ok(Some(Self {
-            builds: member.is_some() && config.attests() && config.watch.seconds_per_day != Some(0),
-            seeds: match stated {
-                Some(bytes) => bytes > 0,
-                None => machine.group_files().is_listed()? || is_reachable(call),
-            },
-            seed_bytes: stated.unwrap_or(SEED_BYTES_DEFAULT),
-            is_size_stated: stated.is_some(),
-            mirror: pushing::remembered(machine)?,
-            group,
-            member,
-        }))
-    }
-}
-
-/// Returns `true` if the store's node is running, and knows that others can connect to it.
-fn is_reachable(call: &Call) -> bool {
-    let Some(node) = call.machine.peers.client() else { return false };
-
-    match call.block_on(node.status()).and_then(|status| Ok(status?)) {
-        Ok(status) => matches!(status.reachable, Reachable::Yes { .. }),
-        // The node may be stopping, which must not make a command such as `gc` fail.
-        Err(error) => {
-            debug!(%error, "cannot get the status of the node");
-            false
+impl Pace {
+    /// Returns the pause after a step that took `duration`, and came after the pause `last`.
+    fn pause(self, duration: Duration, last: Duration) -> Duration {
+        match self {
+            Self::Busy => BUSY_PAUSE,
+            Self::Resting => (duration * 4).clamp(RESTING_PAUSE, PAUSE_MAX),
+            Self::Idle => (duration * 2).clamp(IDLE_PAUSE, PAUSE_MAX),
+            Self::Failed => (last * 2).clamp(IDLE_PAUSE, PAUSE_MAX),
         }
     }
 }
 
-/// Gets the group's new versions and votes.
-#[derive(Default)]
-pub struct Follower {
-    asked_at: Option<Instant>,
-    announcements: u64,
-    /// `true` if the last round followed an announcement, but brought no new version.
-    was_false_alarm: bool,
-    /// The next attempt to get the versions from before the store has joined.
-    history: Option<Retry>,
+/// The running tasks of a node.
+pub struct Daemon {
+    sensors: Sensors,
+    stop: Stop,
+    tasks: JoinSet<()>,
 }
 
-impl Follower {
-    pub fn step(&mut self, call: &Call) -> Result<()> {
-        let Some(before) = call.machine.group()? else { return Ok(()) };
-        let announcements = call.block_on(call.machine.peers.handle().company())?.announcements;
-        let is_announced = announcements != self.announcements;
-        let pause = if !is_announced {
-            MIRROR_INTERVAL
-        } else if self.was_false_alarm {
-            FALSE_ALARM_PAUSE
-        } else {
-            Duration::ZERO
-        };
-        if self.asked_at.is_some_and(|time| time.elapsed() < pause) {
-            return Ok(());
-        }
+/// The signal that ends the tasks. Their front end passes it on to a step that is running.
+#[derive(Clone, Default)]
+pub struct Stop(watch::Sender<bool>);
 
-        self.asked_at = Some(Instant::now());
-        self.announcements = announcements;
-        self.was_false_alarm = is_announced;
+impl Stop {
+    pub fn is_requested(&self) -> bool {
+        *self.0.borrow()
+    }
 
-        debug!(is_announced, "asking for a new version of the group");
-        if let Err(error) = call.refresh(Depth::WholeFeeds) {
-            // The caller pauses after an error. If the next step then skipped its round, its
-            // success would look like a recovery.
-            self.asked_at = None;
-            return Err(error);
-        }
-        self.was_false_alarm &= call.machine.group()? == Some(before);
-
-        if self.history.is_none_or(|retry| retry.is_due()) && !call.client()?.complete_history()? {
-            self.history = Some(Retry::after(self.history));
-        }
-        Ok(())
+    pub async fn requested(self) {
+        // This end of the channel keeps it open, so waiting cannot fail.
+        let _ = self.0.subscribe().wait_for(|is_requested| *is_requested).await;
     }
 }
 
-/// The time of the next attempt at something that has failed.
-#[derive(Clone, Copy)]
-struct Retry {
-    at: Instant,
-    pause: Duration,
+/// The things whose change gives a task work.
+#[derive(Clone)]
+struct Sensors {
+    machine: Machine,
+    store: Arc<Store>,
+    vitals: Vitals,
 }
 
-impl Retry {
-    const PAUSE_MIN: Duration = Duration::from_secs(10);
-    const PAUSE_MAX: Duration = Duration::from_hours(24);
+/// A reading of the [`Sensors`], which is cheap to take.
+#[derive(PartialEq)]
+struct Pulse {
+    revision: Option<[u8; 32]>,
+    news: u64,
+    /// The store's directory changes whenever one of its small files is replaced.
+    files: [Option<ChangeStamp>; 3],
+}
 
-    fn after(earlier: Option<Self>) -> Self {
-        let pause =
-            earlier.map_or(Self::PAUSE_MIN, |earlier| (earlier.pause * 4).min(Self::PAUSE_MAX));
-        Self { at: Instant::now() + pause, pause }
+impl Sensors {
+    fn pulse(&self) -> Pulse {
+        let machine = &self.machine;
+        let keys = machine.keys().path().with_file_name("");
+        Pulse {
+            // The tasks themselves report an index that cannot be read.
+            revision: self.store.revision().ok().flatten(),
+            news: self.vitals.news(),
+            files: [machine.home(), machine.config_file(), &keys]
+                .map(|path| change_stamp(path).ok()),
+        }
+    }
+}
+
+impl Daemon {
+    pub fn new(machine: &Machine, store: &Arc<Store>, vitals: Vitals, stop: Stop) -> Self {
+        let sensors = Sensors { machine: machine.clone(), store: store.clone(), vitals };
+        Self { sensors, stop, tasks: JoinSet::new() }
     }
 
-    fn is_due(&self) -> bool {
-        self.at <= Instant::now()
+    /// Calls `step` until the node stops. The caller must be inside a runtime.
+    pub fn repeat(&mut self, mut step: impl FnMut() -> Pace + Send + 'static) {
+        let sensors = self.sensors.clone();
+        let stop = self.stop.clone();
+        let runtime = Handle::current();
+
+        self.tasks.spawn_blocking(move || {
+            let mut pause = Duration::ZERO;
+            let mut idle_at = None;
+            let mut begun = Instant::now();
+            while runtime.block_on(timeout(pause, stop.clone().requested())).is_err() {
+                let pulse = Some(sensors.pulse());
+                if pulse == idle_at && begun.elapsed() < QUIET_PAUSE {
+                    continue;
+                }
+
+                begun = Instant::now();
+                let pace = step();
+                idle_at = pulse.filter(|_| pace == Pace::Idle);
+                pause = pace.pause(begun.elapsed(), pause);
+            }
+        });
+    }
+
+    /// Interrupts the tasks, and gives them some time to release the store.
+    pub async fn stop(mut self, time: Duration) {
+        self.stop.0.send_replace(true);
+        let _ = timeout(time, async { while self.tasks.join_next().await.is_some() {} }).await;
     }
 }

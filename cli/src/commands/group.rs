@@ -13,6 +13,7 @@ use std::{
 };
 
 use node::{
+    admin::{Admin, keys},
     machine::{MemberError, group::updates, prebuilt},
     member::pushing,
     shell::quote,
@@ -104,7 +105,7 @@ fn warn_of_exposed_admin(
     pushes: bool,
 ) -> Result<(), CliError> {
     let has_mirror = pushes || pushing::remembered(&context.machine)?.is_some();
-    if context.machine.exposed_admin(group, has_mirror)?.is_some() {
+    if keys::exposed_admin(&context.machine, group, has_mirror)?.is_some() {
         context.tell(&format!("warning: {}; {}", agreement::EXPOSED_ADMIN, agreement::HAND_OVER));
     }
     Ok(())
@@ -200,12 +201,12 @@ fn review_draft(
 
 fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
     let mut document = read_document(path)?;
-    let call = context.call();
-    let previous = call.predecessor(&document)?;
+    let admin = Admin::open(&context.call())?;
+    let previous = admin.predecessor(&document)?;
     review_draft(context, previous.as_ref(), &document, yes)?;
 
     let reviewed = document.to_string();
-    call.sign_group(&mut document)?;
+    admin.sign(&mut document)?;
     warn_of_exposed_admin(context, &document, false)?;
 
     if file::is_standard(path) {

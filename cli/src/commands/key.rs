@@ -9,6 +9,7 @@ use std::{
     sync::Arc,
 };
 
+use node::admin::rotation;
 use node::{
     attest::{self, AttestError, public_key},
     key::{self, Doubt, KeyFile},
@@ -236,7 +237,7 @@ fn rotate(context: &Context, ssh_key: Option<&Path>) -> Result<(), CliError> {
     let _lock = keys.lock_rotation()?;
     let old = existing_key(context)?;
     let from = old.attester();
-    let is_admin = context.call().must_pass_role(from)?;
+    let is_admin = rotation::must_pass_role(&context.call(), from)?;
 
     // An interrupted rotation goes on with the key that it has already named.
     let admins =
@@ -247,7 +248,7 @@ fn rotate(context: &Context, ssh_key: Option<&Path>) -> Result<(), CliError> {
     };
     let successor = new.attester();
     if is_admin {
-        let version = context.call().pass_role(old, new)?;
+        let version = rotation::pass_role(&context.call(), old, new)?;
         context.tell(&format!(
             "version {} of the group makes the new key its admin",
             version.terms().number

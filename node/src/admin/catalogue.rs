@@ -32,106 +32,98 @@ const NESTING_MAX: usize = 4;
 /// Maximum length of a description, in characters.
 const DESCRIPTION_CHARS_MAX: usize = 256;
 
-impl Call {
-    /// Stores and shares the catalogue of a set whose members build `attributes`.
-    pub(crate) fn make_catalogue(&self, tree: &Tree, attributes: &[String]) -> Result<Catalogue> {
-        let offers = self.evaluate_offers(tree, attributes)?;
-        let count = built(&offers).count() as u64;
-        let entries = offers.into_iter().map(|(name, offer)| (name, Some(json!(offer))));
+/// Stores and shares the catalogue of a set whose members build `attributes`.
+pub(super) fn make(call: &Call, tree: &Tree, attributes: &[String]) -> Result<Catalogue> {
+    let offers = evaluate_offers(call, tree, attributes)?;
+    let count = built(&offers).count() as u64;
+    let entries = offers.into_iter().map(|(name, offer)| (name, Some(json!(offer))));
 
-        let shelf = self.offline().client()?.pages(&self.machine.store()?);
-        let mut new = NewPages::default();
-        let mut writer =
-            Writer { load: &|pages| shelf.load(pages), page_entries: PAGE_ENTRIES, new: &mut new };
-        let first = writer.update(None, entries.collect())?;
-        shelf.keep(&new)?;
-        // This puts the pages into the cache.
-        shelf.catalogue(first)?;
-        Ok(Catalogue { nar: first.nar, size: first.size, count })
+    let shelf = call.offline().client()?.pages(&call.machine.store()?);
+    let mut new = NewPages::default();
+    let mut writer =
+        Writer { load: &|pages| shelf.load(pages), page_entries: PAGE_ENTRIES, new: &mut new };
+    let first = writer.update(None, entries.collect())?;
+    shelf.keep(&new)?;
+    // This puts the pages into the cache.
+    shelf.catalogue(first)?;
+    Ok(Catalogue { nar: first.nar, size: first.size, count })
+}
+
+/// Fails if a catalogue grants a program some access that its set does not declare. An admin reviews
+/// the set's sources, but another one may have made the catalogue.
+pub(super) fn check(call: &Call, set: &PackageSet) -> Result<()> {
+    let Some(signed) = call.offers(set)? else { return Ok(()) };
+    let attributes = Vec::from_iter(built(&signed).cloned());
+    let own = evaluate_offers(call, &call.tree_from_peers(set.archive())?, &attributes)?;
+
+    for (name, offer) in signed {
+        let declared = own.get(&name).cloned().unwrap_or_default();
+        if !is_declared(&offer, &declared) {
+            return Err(ExtraError::FalseCatalogue(name).into());
+        }
+    }
+    Ok(())
+}
+
+fn list_attribute(call: &Call, tree: &Tree, attribute: &str) -> Result<Evaluation> {
+    call.evaluate_in(&PackageOrigin::Undelivered(tree.path.clone()), Some(attribute), Mode::List)
+}
+
+fn evaluate_offers(call: &Call, tree: &Tree, attributes: &[String]) -> Result<Offers> {
+    let mut offers = Offers::new();
+    let top_level = list_attribute(call, tree, "")?;
+    add_listed(&mut offers, &top_level);
+
+    // Objects are listed level by level. One that fails has no packages for the catalogue, and the
+    // members' builds report its error.
+    let mut open =
+        BTreeSet::from_iter(attributes.iter().filter(|name| !offers.contains_key(*name)).cloned());
+    for _ in 0..NESTING_MAX {
+        for attribute in std::mem::take(&mut open) {
+            let listed = match list_attribute(call, tree, &attribute) {
+                Err(Error::Interrupted) => return Err(Error::Interrupted),
+                Err(error) => {
+                    debug!(attribute, %error, "cannot list an object for the catalogue");
+                    continue;
+                }
+                Ok(listed) => listed,
+            };
+            add_listed(&mut offers, &listed);
+            open.extend(
+                listed
+                    .attributes
+                    .into_iter()
+                    .filter(|field| field.kind == "object")
+                    .map(|field| field.path),
+            );
+        }
     }
 
-    /// Fails if a catalogue grants a program some access that its set does not declare. An admin reviews
-    /// the set's sources, but another one may have made the catalogue.
-    pub(crate) fn check_catalogue(&self, set: &PackageSet) -> Result<()> {
-        let Some(signed) = self.offers(set)? else { return Ok(()) };
-        let attributes = Vec::from_iter(built(&signed).cloned());
-        let own = self.evaluate_offers(&self.tree_from_peers(set.archive())?, &attributes)?;
-
-        for (name, offer) in signed {
-            let declared = own.get(&name).cloned().unwrap_or_default();
-            if !is_declared(&offer, &declared) {
-                return Err(ExtraError::FalseCatalogue(name).into());
-            }
+    for (name, entry) in call.index(&PackageOrigin::Undelivered(tree.path.clone()))? {
+        // An attribute path quotes a name with special characters, but the index does not.
+        let quoted = format!("{name:?}");
+        let name = if offers.contains_key(&quoted) { quoted } else { name };
+        for alias in &entry.aliases {
+            offers
+                .entry(alias.clone())
+                .or_insert(Offer { same_as: Some(name.clone()), ..Offer::default() });
         }
-        Ok(())
+
+        let offer = offers.entry(name).or_default();
+        offer.about = Some(about(&entry));
+        offer.version = offer.version.take().or(entry.version);
+        offer.description = offer.description.take().or(entry.description.as_deref().map(shorten));
     }
 
-    fn list_attribute(&self, tree: &Tree, attribute: &str) -> Result<Evaluation> {
-        self.evaluate_in(
-            &PackageOrigin::Undelivered(tree.path.clone()),
-            Some(attribute),
-            Mode::List,
-        )
+    for attribute in attributes {
+        offers.entry(attribute.clone()).or_default().is_built = true;
     }
 
-    fn evaluate_offers(&self, tree: &Tree, attributes: &[String]) -> Result<Offers> {
-        let mut offers = Offers::new();
-        let top_level = self.list_attribute(tree, "")?;
-        add_listed(&mut offers, &top_level);
-
-        // Objects are listed level by level. One that fails has no packages for the catalogue, and the
-        // members' builds report its error.
-        let mut open = BTreeSet::from_iter(
-            attributes.iter().filter(|name| !offers.contains_key(*name)).cloned(),
-        );
-        for _ in 0..NESTING_MAX {
-            for attribute in std::mem::take(&mut open) {
-                let listed = match self.list_attribute(tree, &attribute) {
-                    Err(Error::Interrupted) => return Err(Error::Interrupted),
-                    Err(error) => {
-                        debug!(attribute, %error, "cannot list an object for the catalogue");
-                        continue;
-                    }
-                    Ok(listed) => listed,
-                };
-                add_listed(&mut offers, &listed);
-                open.extend(
-                    listed
-                        .attributes
-                        .into_iter()
-                        .filter(|field| field.kind == "object")
-                        .map(|field| field.path),
-                );
-            }
-        }
-
-        for (name, entry) in self.index(&PackageOrigin::Undelivered(tree.path.clone()))? {
-            // An attribute path quotes a name with special characters, but the index does not.
-            let quoted = format!("{name:?}");
-            let name = if offers.contains_key(&quoted) { quoted } else { name };
-            for alias in &entry.aliases {
-                offers
-                    .entry(alias.clone())
-                    .or_insert(Offer { same_as: Some(name.clone()), ..Offer::default() });
-            }
-
-            let offer = offers.entry(name).or_default();
-            offer.about = Some(about(&entry));
-            offer.version = offer.version.take().or(entry.version);
-            offer.description =
-                offer.description.take().or(entry.description.as_deref().map(shorten));
-        }
-
-        for attribute in attributes {
-            offers.entry(attribute.clone()).or_default().is_built = true;
-        }
-
-        // Users then learn without the set that a name is misspelt.
-        for attribute in top_level.derivations.notes.attributes.iter().chain([&TOP_LEVEL.into()]) {
-            offers.entry(attribute.clone()).or_default();
-        }
-        Ok(offers)
+    // Users then learn without the set that a name is misspelt.
+    for attribute in top_level.derivations.notes.attributes.iter().chain([&TOP_LEVEL.into()]) {
+        offers.entry(attribute.clone()).or_default();
     }
+    Ok(offers)
 }
 
 /// Returns `true` if a signed entry names the same package as its set, and grants no more access.

@@ -1,4 +1,4 @@
-//! Drafts and signs the versions of a group. `sets.rs` chooses their package sets.
+//! Drafts the versions of a group. `sets.rs` chooses their package sets.
 
 mod mirror_access;
 mod policy;
@@ -20,6 +20,7 @@ use self::{
     mirror_access::{MirrorFacts, Ruling},
     policy::MemberChange,
 };
+use super::{Admin, keys};
 use crate::machine::{
     Allowed, Call, Error, Machine, MemberError, Project, Result, error::extra::ExtraError,
     notice::Notice,
@@ -75,49 +76,42 @@ pub struct Additions {
     pub served: Vec<Address>,
 }
 
-#[doc(hidden)]
-impl Machine {
-    /// Lets pushes write the new set of a draft, so that further admins can review it before they
-    /// sign. Returns `false` if nobody needs that, or if a mirror could publish the set of a
-    /// private group.
-    pub fn offer_drafted_set(&self, draft: &Document) -> Result<bool> {
-        let Some(current) = self.group()? else { return Ok(false) };
-        let nar = draft.packages(u64::MAX).nar;
-        let is_offered = [&current, draft].iter().any(|version| version.terms().admins.len() > 1)
-            && current.terms().packages.iter().all(|set| set.nar != nar)
-            && current.secret() == draft.secret();
-        if !is_offered {
-            return Ok(false);
-        }
-
-        let store = self.store()?;
-        let mut pages = Vec::new();
-        if let Some(catalogue) = draft.packages(u64::MAX).catalogue() {
-            pages = Call::new(self.clone())
-                .offline()
-                .client()?
-                .pages(&store)
-                .catalogue(catalogue.page())?
-                .pages;
-        }
-        self.offer_archives(&store, pages.iter().map(|page| page.nar).chain([nar]))?;
-        Ok(true)
+/// Lets pushes write the new set of a draft, so that further admins can review it before they
+/// sign. Returns `false` if nobody needs that, or if a mirror could publish the set of a
+/// private group.
+pub fn offer_drafted_set(machine: &Machine, draft: &Document) -> Result<bool> {
+    let Some(current) = machine.group()? else { return Ok(false) };
+    let nar = draft.packages(u64::MAX).nar;
+    let is_offered = [&current, draft].iter().any(|version| version.terms().admins.len() > 1)
+        && current.terms().packages.iter().all(|set| set.nar != nar)
+        && current.secret() == draft.secret();
+    if !is_offered {
+        return Ok(false);
     }
+
+    let store = machine.store()?;
+    let mut pages = Vec::new();
+    if let Some(catalogue) = draft.packages(u64::MAX).catalogue() {
+        pages = Call::new(machine.clone())
+            .offline()
+            .client()?
+            .pages(&store)
+            .catalogue(catalogue.page())?
+            .pages;
+    }
+    machine.offer_archives(&store, pages.iter().map(|page| page.nar).chain([nar]))?;
+    Ok(true)
 }
 
-impl Call {
+impl Admin {
     /// Returns the next version of the store's group, or else version 1 of a new group. Shares a
     /// new package set.
-    pub fn draft_group(&self, changes: &Changes) -> Result<Document> {
-        self.draft(changes, &Additions::default())
-    }
-
-    #[doc(hidden)]
     pub fn draft(&self, changes: &Changes, additions: &Additions) -> Result<Document> {
-        let current = self.group_to_change()?;
-        let (mut terms, mut members) = match &current {
+        let machine = &self.call.machine;
+        let current = self.current.as_ref();
+        let (mut terms, mut members) = match current {
             Some(current) => (current.next_terms(), current.members().clone()),
-            None => (self.machine.first_terms(changes)?, Roster::default()),
+            None => (first_terms(machine, changes)?, Roster::default()),
         };
 
         let names_before = member_names(&members);
@@ -126,7 +120,7 @@ impl Call {
             remove(&mut terms, &mut members, name)?;
         }
 
-        self.machine.add_members(&mut members, changes, current.is_none())?;
+        add_members(machine, &mut members, changes, current.is_none())?;
         for new in changes.members.iter().flat_map(|member| &member.node).chain(&additions.nodes) {
             // A ticket that does not parse leads to no node, so it is dropped too.
             terms.peers.retain(|old| old.parse().is_ok_and(|old: Ticket| old.node != new.node));
@@ -153,206 +147,133 @@ impl Call {
         terms.expires = attest::now() + LIFE.as_secs();
 
         let has_results =
-            additions.has_results.unwrap_or(current.as_ref().is_some_and(Document::has_results));
-        self.change_packages(&mut terms, current.as_ref(), changes, has_results)?;
+            additions.has_results.unwrap_or(current.is_some_and(Document::has_results));
+        self.change_packages(&mut terms, changes, has_results)?;
         if additions.is_delay_new {
-            self.machine.change_delay(&mut terms, changes.delay);
+            change_delay(machine, &mut terms, changes.delay);
         }
 
-        let document = self.machine.seal(&terms, current.as_ref(), additions)?;
+        let document = seal(machine, &terms, current, additions)?;
         if changes.packages.is_some() || current.is_none() {
-            let store = self.machine.store()?;
+            let store = machine.store()?;
             let nar = document.packages(u64::MAX).nar;
             store.pin("group/draft", &[nar].into())?;
             store.share(None, [&nar]).map_err(LookupError::from)?;
         }
         Ok(document)
     }
+}
 
-    /// Refreshes the group, and returns its version. A split is no error, because an admin's next
-    /// version can end it.
-    fn group_to_change(&self) -> Result<Option<Document>> {
-        let fork = match self.refresh_once() {
-            Err(fork @ Error::Group(GroupError::Fork(_))) => fork,
-            refreshed => return refreshed.and_then(|()| self.machine.group()),
-        };
-
-        let tips = self.machine.group_files().split()?;
-        if let Some(own) = self.machine.group()?
-            && tips.iter().flatten().any(|tip| tip.id() == own.id())
-        {
-            return Ok(Some(own));
-        }
-
-        // A store that has adopted neither branch would only begin a third one.
-        Err(fork)
-    }
-
-    /// Returns the version that a draft would replace, if the store has it. Fails unless this
-    /// machine is an admin of either one, or if another draft has already replaced that version.
-    pub fn predecessor(&self, draft: &Document) -> Result<Option<Document>> {
-        let own = self.group_to_change()?;
-
-        // The admins of both branches sign the version that ends a split.
-        let mut tips = self.machine.group_files().split()?.into_iter().flatten();
-        let current = tips
-            .find(|tip| draft.follows(tip))
-            .or(own)
-            .filter(|latest| latest.first() == draft.first() && latest.id() != draft.id());
-
-        if let Some(current) = current.as_ref().filter(|current| !draft.follows(current)) {
-            return Err(GroupError::NotNext(current.terms().number).into());
-        }
-
-        let versions = Vec::from_iter(current.iter().chain([draft]));
-        if self.machine.keys_among_admins(&versions)?.is_empty() {
-            return Err(MemberError::NotAdmin(self.machine.key()?.attester()).into());
-        }
-        Ok(current)
-    }
-
-    /// Fails if a new catalogue contradicts its set. Other errors, such as a set that cannot be
-    /// downloaded, do not prevent signing, because the review has warned of them.
-    fn check_new_catalogues(&self, previous: Option<&Document>, draft: &Document) -> Result<()> {
-        let known = Vec::from_iter(previous.iter().flat_map(|version| &version.terms().packages));
-        for set in &draft.terms().packages {
-            if known.iter().all(|old| (old.nar, old.catalogue()) != (set.nar, set.catalogue()))
-                && let Err(Error::Io(error)) = self.check_catalogue(set)
-                && matches!(ExtraError::inside(&error), Some(ExtraError::FalseCatalogue(_)))
-            {
-                return Err(Error::Io(error));
-            }
-        }
-        Ok(())
-    }
-
-    pub fn sign_group(&self, draft: &mut Document) -> Result<()> {
-        draft.check_expiry(attest::now())?;
-        let previous = self.predecessor(draft)?;
-        if let Some(previous) = &previous {
-            self.check_caught_up(previous)?;
-        }
-        self.check_new_catalogues(previous.as_ref(), draft)?;
-
-        let versions = Vec::from_iter(previous.iter().chain([&*draft]));
-        let keys = self.machine.keys_among_admins(&versions)?.into_iter();
-        let keys = keys.map(|key| self.machine.unlock_admin(key)).collect::<Result<Vec<_>>>()?;
-
-        self.machine.group_files().remember_signature(draft)?;
-        for key in keys {
-            draft.add_signature(key.attester(), key.sign_message(&draft.message())?)?;
-        }
-        Ok(())
+/// Makes the newest set of a draft come into use after `delay`.
+fn change_delay(machine: &Machine, terms: &mut Terms, delay: Duration) {
+    match &mut terms.packages[..] {
+        [_, waiting] => waiting.from = attest::now().saturating_add(delay.as_secs()),
+        // A new date marks the current set as urgent. Users must then consent before they get a
+        // package from an earlier set.
+        [due] if delay.is_zero() => due.from = attest::now(),
+        _ => machine.tell(Notice::UselessDelay),
     }
 }
 
-impl Machine {
-    /// Makes the newest set of a draft come into use after `delay`.
-    fn change_delay(&self, terms: &mut Terms, delay: Duration) {
-        match &mut terms.packages[..] {
-            [_, waiting] => waiting.from = attest::now().saturating_add(delay.as_secs()),
-            // A new date marks the current set as urgent. Users must then consent before they get a
-            // package from an earlier set.
-            [due] if delay.is_zero() => due.from = attest::now(),
-            _ => self.tell(Notice::UselessDelay),
+/// Returns the document of a draft. A private group stays private.
+fn seal(
+    machine: &Machine,
+    terms: &Terms,
+    current: Option<&Document>,
+    additions: &Additions,
+) -> Result<Document> {
+    if terms.mirrors.is_empty() && terms.peers.is_empty() {
+        return Err(ExtraError::NoSource.into());
+    }
+    for mirror in &terms.mirrors {
+        if let Some(character) = trust::group::terms::refused_character(mirror) {
+            return Err(ExtraError::MirrorCharacter(mirror.clone(), character).into());
         }
     }
 
-    /// Returns the document of a draft. A private group stays private.
-    fn seal(
-        &self,
-        terms: &Terms,
-        current: Option<&Document>,
-        additions: &Additions,
-    ) -> Result<Document> {
-        if terms.mirrors.is_empty() && terms.peers.is_empty() {
-            return Err(ExtraError::NoSource.into());
-        }
+    let mut secret = current.and_then(Document::secret);
+    let is_private = Audience::read(machine.home()) != Audience::Everyone;
+    // A group that only the logins of its mirrors protect needs a secret once the last mirror
+    // is removed.
+    let loses_login = is_private && secret.is_none() && terms.mirrors.is_empty();
+    if additions.is_secret_new || loses_login {
+        let mut bytes = [0; 32];
+        getrandom::fill(&mut bytes).map_err(KeyFileError::Random)?;
+        secret = Some(Secret(bytes));
+    }
+
+    if is_private || secret.is_some() {
         for mirror in &terms.mirrors {
-            if let Some(character) = trust::group::terms::refused_character(mirror) {
-                return Err(ExtraError::MirrorCharacter(mirror.clone(), character).into());
+            let facts = MirrorFacts {
+                group_has_secret: secret.is_some(),
+                has_login: machine.group_files().has_login(mirror)?,
+                is_node: additions.served.iter().any(|served| served.to_string() == *mirror),
+                was_entrusted: current.is_some_and(|current| {
+                    current.secret().is_some() && current.terms().mirrors.contains(mirror)
+                }),
+            };
+            match mirror_access::decide(facts) {
+                Ruling::Allow => {}
+                Ruling::Warn => machine.tell(Notice::OpenMirror(mirror)),
+                Ruling::Refuse => return Err(ExtraError::OpenMirror(mirror.clone()).into()),
             }
         }
-
-        let mut secret = current.and_then(Document::secret);
-        let is_private = Audience::read(self.home()) != Audience::Everyone;
-        // A group that only the logins of its mirrors protect needs a secret once the last mirror
-        // is removed.
-        let loses_login = is_private && secret.is_none() && terms.mirrors.is_empty();
-        if additions.is_secret_new || loses_login {
-            let mut bytes = [0; 32];
-            getrandom::fill(&mut bytes).map_err(KeyFileError::Random)?;
-            secret = Some(Secret(bytes));
-        }
-
-        if is_private || secret.is_some() {
-            for mirror in &terms.mirrors {
-                let facts = MirrorFacts {
-                    group_has_secret: secret.is_some(),
-                    has_login: self.group_files().has_login(mirror)?,
-                    is_node: additions.served.iter().any(|served| served.to_string() == *mirror),
-                    was_entrusted: current.is_some_and(|current| {
-                        current.secret().is_some() && current.terms().mirrors.contains(mirror)
-                    }),
-                };
-                match mirror_access::decide(facts) {
-                    Ruling::Allow => {}
-                    Ruling::Warn => self.tell(Notice::OpenMirror(mirror)),
-                    Ruling::Refuse => return Err(ExtraError::OpenMirror(mirror.clone()).into()),
-                }
-            }
-        }
-
-        Ok(Document::draft(terms, secret)?)
     }
 
-    fn add_members(&self, members: &mut Roster, changes: &Changes, is_new: bool) -> Result<()> {
-        let user = self.roster().read()?;
+    Ok(Document::draft(terms, secret)?)
+}
 
-        // A new group begins with the builders that its founder trusts.
-        for (name, attester) in user.iter() {
-            if is_new && changes.members.iter().all(|member| member.name != *name) {
-                add_member(members, name, attester.clone())?;
-            }
-        }
+fn add_members(
+    machine: &Machine,
+    members: &mut Roster,
+    changes: &Changes,
+    is_new: bool,
+) -> Result<()> {
+    let user = machine.roster().read()?;
 
-        if let Some(name) = &changes.own_name {
-            add_member(members, name, Attester::new(self.key()?.attester()))?;
+    // A new group begins with the builders that its founder trusts.
+    for (name, attester) in user.iter() {
+        if is_new && changes.members.iter().all(|member| member.name != *name) {
+            add_member(members, name, attester.clone())?;
         }
-
-        for Member { name, key, .. } in &changes.members {
-            let member = key
-                .map(Attester::new)
-                .or(user.get(name).cloned())
-                .ok_or_else(|| Error::UnknownAttester(name.to_string()))?;
-            let operator = changes.operator.clone().or(member.operator);
-            add_member(members, name, Attester { operator, ..member })?;
-        }
-        Ok(())
     }
 
-    fn first_terms(&self, changes: &Changes) -> Result<Terms> {
-        Ok(Terms {
-            format: 1,
-            name: changes.name.clone().ok_or(MemberError::NoName)?,
-            number: 1,
-            previous: None,
-            first: None,
-            expires: 0,
-            admins: vec![self.founder()?],
-            threshold: 1,
-            roster: Value::Null,
-            policy: json!({
-                "rule": { "atLeast": "majority", "of": [] },
-                "dissent": "hold",
-                "fresh": "3 days",
-            }),
-            mirrors: Vec::new(),
-            peers: Vec::new(),
-            packages: Vec::new(),
-            assize: own_version(),
-        })
+    if let Some(name) = &changes.own_name {
+        add_member(members, name, Attester::new(machine.key()?.attester()))?;
     }
+
+    for Member { name, key, .. } in &changes.members {
+        let member = key
+            .map(Attester::new)
+            .or(user.get(name).cloned())
+            .ok_or_else(|| Error::UnknownAttester(name.to_string()))?;
+        let operator = changes.operator.clone().or(member.operator);
+        add_member(members, name, Attester { operator, ..member })?;
+    }
+    Ok(())
+}
+
+fn first_terms(machine: &Machine, changes: &Changes) -> Result<Terms> {
+    Ok(Terms {
+        format: 1,
+        name: changes.name.clone().ok_or(MemberError::NoName)?,
+        number: 1,
+        previous: None,
+        first: None,
+        expires: 0,
+        admins: vec![keys::founder(machine)?],
+        threshold: 1,
+        roster: Value::Null,
+        policy: json!({
+            "rule": { "atLeast": "majority", "of": [] },
+            "dissent": "hold",
+            "fresh": "3 days",
+        }),
+        mirrors: Vec::new(),
+        peers: Vec::new(),
+        packages: Vec::new(),
+        assize: own_version(),
+    })
 }
 
 pub(super) fn own_version() -> Name {

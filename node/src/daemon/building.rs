@@ -15,10 +15,14 @@ use trust::{
     turns::{Duty, WAIT_MAX},
 };
 
-use super::{Duties, FREE_BYTES_MIN, Retry};
+use super::{
+    retry::Retry,
+    roles::{Duties, FREE_BYTES_MIN},
+};
 use crate::{
     machine::{Call, Error, Reach, Result},
     member::{
+        Member,
         agenda::{Agenda, Job},
         builds::take_loss_mark,
     },
@@ -36,6 +40,7 @@ pub struct Worker {
 
 /// The work for one version of the group.
 struct Round {
+    member: Member,
     agenda: Agenda,
     begun: Instant,
     /// The set that users took when the round began.
@@ -97,15 +102,14 @@ impl Worker {
         let _protected = store.inhibit_gc().map_err(LookupError::from)?;
         let round = match &mut self.round {
             Some(round) => round,
-            none => none.insert(Round::new(call, store, Agenda::new(call, group, member, &[])?)?),
+            none => none.insert(Round::new(Member::new(call, store, group, member))?),
         };
 
         let begun = Instant::now();
         let deadline = schedule.time_left().and_then(|left| begun.checked_add(left));
-        let builder =
-            call.as_member(&round.agenda.member, Some(budget.jobs), deadline.map(Into::into));
+        let limited = round.member.with_limits(Some(budget.jobs), deadline.map(Into::into));
 
-        let worked = round.build_next(&builder, store)?;
+        let worked = round.build_next(&limited)?;
         if worked.is_some() {
             schedule.spend(begun.elapsed());
         }
@@ -114,16 +118,17 @@ impl Worker {
 }
 
 impl Round {
-    fn new(call: &Call, store: &Arc<Store>, mut agenda: Agenda) -> Result<Self> {
-        let finished = agenda.take_finished(call, store)?;
-        let builder = call.as_member(&agenda.member, None, None);
+    fn new(member: Member) -> Result<Self> {
+        let mut agenda = Agenda::new(&member, &[])?;
+        let finished = agenda.take_finished(&member)?;
         for job in &finished.unsigned {
-            job.note(&builder, store)?;
+            member.note(job)?;
         }
 
         Ok(Self {
             archives: finished.archives,
-            current_set: agenda.group.packages(attest::now()).nar,
+            current_set: member.group.packages(attest::now()).nar,
+            member,
             agenda,
             begun: Instant::now(),
             waits_since: None,
@@ -134,8 +139,8 @@ impl Round {
 
     /// Returns `true` if the agenda must be made anew. `group` is the store's current version.
     fn is_outdated(&self, group: Option<&Document>, store: &Store) -> bool {
-        group.is_none_or(|group| group.id() != self.agenda.group.id())
-            || self.agenda.group.packages(attest::now()).nar != self.current_set
+        group.is_none_or(|group| group.id() != self.member.group.id())
+            || self.member.group.packages(attest::now()).nar != self.current_set
             || self.begun.elapsed() >= REVIEW_INTERVAL
             || !self.archives.iter().all(|nar| store.contains(nar))
     }
@@ -149,8 +154,8 @@ impl Round {
         !self.agenda.jobs.is_empty()
     }
 
-    fn build_next(&mut self, builder: &Call, store: &Arc<Store>) -> Result<Option<Worked>> {
-        let Some(turn) = self.agenda.next(builder, store)? else { return Ok(None) };
+    fn build_next(&mut self, member: &Member) -> Result<Option<Worked>> {
+        let Some(turn) = self.agenda.next(member)? else { return Ok(None) };
         if turn.duty == Duty::Reserve
             && self.waits_since.get_or_insert_with(Instant::now).elapsed() < WAIT_MAX
         {
@@ -158,14 +163,14 @@ impl Round {
             return Ok(None);
         }
 
-        builder.refresh_unless_recent(store, Depth::WholeFeeds)?;
-        check_ready(builder, store)?;
+        member.call.refresh_unless_recent(&member.store, Depth::WholeFeeds)?;
+        check_ready(&member.call, &member.store)?;
         let job = self.agenda.jobs.remove(turn.index);
         let attribute = job.attribute.clone();
         info!(package = attribute, duty = ?turn.duty, "building for the group");
 
-        let built = job.until_withdrawn(builder, &self.agenda.member).build_job(store, &job);
-        let kept = job.take_stock(builder, store, &self.agenda.group);
+        let built = job.until_withdrawn(member).build_job(&job);
+        let kept = member.mark_archives(&job);
         let result = built.and(kept).map(|archives| self.archives.extend(archives));
         if result.is_err() {
             if self.failed.is_empty() {

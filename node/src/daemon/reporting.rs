@@ -9,11 +9,10 @@ use std::{
 
 use protocol::id::GroupId;
 use store::Store;
-use trust::group::Document;
 
 use crate::{
     machine::{Call, Result, notice::FalseEntry},
-    member::reports::notes::note_files,
+    member::reports::{Reporter, notes::note_files},
 };
 
 /// Maximum time for which checks delay this member's own report.
@@ -23,7 +22,7 @@ const CHECK_TIME_MAX: Duration = Duration::from_secs(2);
 const REVIEW_INTERVAL: Duration = Duration::from_mins(10);
 
 #[derive(Default)]
-pub struct Reporter {
+pub struct ReportTask {
     /// `None` if the last step has left work undone.
     last: Option<CompleteStep>,
 }
@@ -49,16 +48,14 @@ pub struct Reported {
     pub has_more: bool,
 }
 
-impl Reporter {
+impl ReportTask {
     /// Returns `None` if nothing has changed. The caller must increase `news` whenever the node's
     /// keeper has downloaded pages.
     pub fn step(&mut self, call: &Call, store: &Arc<Store>, news: u64) -> Result<Option<Reported>> {
         let machine = &call.machine;
         let own = machine.keys().attesters()?;
-        let Some(group) = machine
-            .group()?
-            .filter(Document::has_results)
-            .filter(|group| group.member(&own).is_some())
+        let Some(reporter) =
+            Reporter::open(call, store)?.filter(|reporter| reporter.group.member(&own).is_some())
         else {
             if self.last.take().is_none() {
                 return Ok(None);
@@ -68,7 +65,7 @@ impl Reporter {
         };
 
         let now = Circumstances {
-            version: group.id(),
+            version: reporter.group.id(),
             revision: store.revision()?,
             notes: note_files(store.home()),
             news,
@@ -80,11 +77,11 @@ impl Reporter {
             return Ok(None);
         }
 
-        let checked = call.within_store().check_results(store, &own, CHECK_TIME_MAX)?;
+        let checked = reporter.within_store().check(&own, CHECK_TIME_MAX)?;
 
         // The node reports a key that cannot sign separately, so it is no error here.
         if machine.keys().doubt()?.is_none() {
-            call.sign_results(store, || machine.unlock_silently(machine.key()?))?;
+            reporter.sign(|| machine.unlock_silently(machine.key()?))?;
             let step = CompleteStep { circumstances: now, at: Instant::now() };
             self.last = if checked.is_complete { Some(step) } else { None };
         }

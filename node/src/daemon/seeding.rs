@@ -20,7 +20,10 @@ use tracing::warn;
 use trust::group::Document;
 
 use self::room::Room;
-use super::{Duties, FREE_BYTES_MIN, Retry};
+use super::{
+    retry::Retry,
+    roles::{Duties, FREE_BYTES_MIN},
+};
 use crate::{
     machine::{Call, Result},
     member::{

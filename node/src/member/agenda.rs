@@ -9,16 +9,16 @@ use std::{
 use attest::judgement::TrustState;
 use eval::Mode;
 use protocol::{id::NarHash, name::Name};
-use store::Store;
 use tracing::debug;
 use trust::{
-    group::{Document, PackageSet},
+    group::PackageSet,
     resolve::{NodeState, Resolution},
     turns::{Duty, SILENCE_MAX, Tally, Turns},
     verdict::Verdict,
 };
 
 use super::{
+    Member,
     inventory::{self, Examiner, PackageKey},
     tables::{Finding, Tables},
     upkeep::{self, Age, Limits, Package, Set},
@@ -43,8 +43,7 @@ pub(crate) struct Job {
 
 /// The remaining jobs of one member.
 pub(crate) struct Agenda {
-    pub(crate) group: Document,
-    pub(crate) member: Name,
+    member: Name,
     pub(crate) jobs: Vec<Job>,
     /// `false` if the user has named the packages.
     is_whole: bool,
@@ -83,12 +82,13 @@ struct Urgency {
 
 impl Agenda {
     /// Lists the packages of the current and the next set. `only` replaces their attributes.
-    pub(crate) fn new(call: &Call, group: Document, member: Name, only: &[String]) -> Result<Self> {
+    pub(crate) fn new(member: &Member, only: &[String]) -> Result<Self> {
+        let Member { call, group, name, .. } = member;
         let begun = attest::now();
-        let turns = Turns::from_document(&group);
+        let turns = Turns::from_document(group);
 
         let mut jobs = Vec::new();
-        for set in inventory::live_sets(&group) {
+        for set in inventory::live_sets(group) {
             call.set_tree(set)?;
             let listed = call.with_list(set)?.attributes;
             let set = Arc::new(set.clone());
@@ -98,15 +98,14 @@ impl Agenda {
                 attribute: attribute.clone(),
                 is_listed: only.is_empty() || listed.contains(attribute),
                 position,
-                is_share: !only.is_empty() || turns.is_share(&member, position),
+                is_share: !only.is_empty() || turns.is_share(name, position),
                 is_repair: false,
                 tally: Tally::default(),
             }));
         }
 
         Ok(Self {
-            group,
-            member,
+            member: name.clone(),
             jobs,
             is_whole: only.is_empty(),
             turns,
@@ -117,9 +116,10 @@ impl Agenda {
 
     /// Removes the jobs for which this store has its own votes and all archives. Adds a job for
     /// each lost output of a replaced set that users still get.
-    pub(crate) fn take_finished(&mut self, call: &Call, store: &Arc<Store>) -> Result<Finished> {
-        let examiner = Examiner::new(call, store, &self.group)?;
-        let mut tables = Tables::new(call, store, &self.group, Default::default())?;
+    pub(crate) fn take_finished(&mut self, member: &Member) -> Result<Finished> {
+        let Member { call, store, group, .. } = member;
+        let examiner = Examiner::new(call, store, group)?;
+        let mut tables = Tables::new(call, store, group, Default::default())?;
 
         let mut sets = Vec::new();
         let mut evaluated = BTreeSet::new();
@@ -150,7 +150,7 @@ impl Agenda {
             sets.extend(inventory::past_sets(&examiner, &sets[0])?);
         }
 
-        let stored = inventory::stored(store, &self.group)?;
+        let stored = inventory::stored(store, group)?;
         let plan = upkeep::plan(&sets, &stored, &BTreeSet::new(), Limits::NONE);
         let finished = self.jobs.extract_if(.., |job| {
             plan.build.get(&job.set.nar).is_none_or(|names| !names.contains(&job.attribute))
@@ -159,7 +159,7 @@ impl Agenda {
 
         for set in call.offline_client().known_sets()? {
             if let Some(attributes) = plan.build.get(&set.nar)
-                && inventory::live_sets(&self.group).all(|live| live.nar != set.nar)
+                && inventory::live_sets(group).all(|live| live.nar != set.nar)
             {
                 self.add_repairs(call, set, attributes)?;
             }
@@ -197,13 +197,13 @@ impl Agenda {
     }
 
     /// Returns the most urgent job, or `None` if no job is left.
-    pub(crate) fn next(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Turn>> {
+    pub(crate) fn next(&mut self, member: &Member) -> Result<Option<Turn>> {
         if let Some(index) = self.jobs.iter().position(|job| job.is_share) {
             return Ok(Some(Turn { index, duty: Duty::Share }));
         }
 
-        let onlooker = call.onlooker(&self.group);
-        let trust = onlooker.judgement(store, None)?;
+        let onlooker = member.call.onlooker(&member.group);
+        let trust = onlooker.judgement(&member.store, None)?;
 
         // Counting votes needs an evaluation, so only the jobs that might be next are counted
         // again.
@@ -259,38 +259,13 @@ impl Job {
         PackageKey { set: self.set.nar, attribute: self.attribute.clone() }
     }
 
-    /// Marks the archives that a build has left, and returns its outputs and sources among them.
-    pub(crate) fn take_stock(
-        &self,
-        call: &Call,
-        store: &Arc<Store>,
-        group: &Document,
-    ) -> Result<Vec<NarHash>> {
-        let package =
-            Examiner::new(call, store, group)?.examine(&self.set, &self.attribute)?.package;
-        Ok(package
-            .archives()
-            .map(|archive| archive.nar)
-            .filter(|nar| store.contains(nar))
-            .collect())
-    }
-
-    /// Notes the job's packages for the next report, if the group has reports. `builder` counts
-    /// only the votes of one member.
-    pub(crate) fn note(&self, builder: &Call, store: &Arc<Store>) -> Result<()> {
-        if self.set.catalogue().is_none() {
-            return Ok(());
-        }
-        builder.note_results(store, &self.set, &self.attribute)
-    }
-
-    /// Returns a call whose time is up as soon as the group no longer asks `member` for this job.
-    pub(crate) fn until_withdrawn(&self, call: &Call, member: &Name) -> Call {
-        let reader = call.unattended().within_store();
-        let member = member.clone();
+    /// Returns a member whose time is up as soon as the group no longer asks it for this job.
+    pub(crate) fn until_withdrawn(&self, member: &Member) -> Member {
+        let reader = member.call.unattended().within_store();
+        let name = member.name.clone();
         let job = self.clone();
 
-        let is_withdrawn = Arc::new(move || match job.is_wanted(&reader, &member) {
+        let is_withdrawn = Arc::new(move || match job.is_wanted(&reader, &name) {
             Ok(is_wanted) => !is_wanted,
             // A long build must not be lost to a catalogue that has not arrived yet. The error
             // stays out of the log, because it may quote the group's document.
@@ -299,7 +274,8 @@ impl Job {
                 false
             }
         });
-        call.with(|request| request.limit.is_withdrawn = Some(is_withdrawn))
+        let call = member.call.with(|request| request.limit.is_withdrawn = Some(is_withdrawn));
+        Member { call, ..member.clone() }
     }
 
     /// Returns `true` if the store's current version of the group asks `member` for this job.

@@ -14,7 +14,6 @@ use protocol::{
     id::{NarHash, bare},
     name::Name,
 };
-use serde_json::json;
 use store::{GetError, LookupError, Store, stock::Stock};
 use tokio::time::Instant;
 use tracing::{debug, warn};
@@ -24,9 +23,11 @@ use trust::{
 };
 
 use super::{
+    Member,
     agenda::{Agenda, Job},
     disk_space::Space,
-    reports::signing,
+    inventory::Examiner,
+    reports::{Reporter, notes, signing},
 };
 use crate::machine::{
     BuildOptions, Call, Error, MemberError, Reach, Result, notice::Notice, purpose::Purpose,
@@ -72,148 +73,135 @@ pub struct GroupWork<'w> {
     pub publish: &'w dyn Fn(),
 }
 
-impl Call {
-    /// Builds what `member`, or else this machine, has not voted for. `only` replaces the
-    /// attributes in the document.
-    pub fn build_group(
-        &self,
-        member: Option<&Name>,
-        only: &[String],
-        time: Option<Duration>,
-        jobs: Option<usize>,
-    ) -> Result<GroupBuild> {
-        self.work_for_group(&GroupWork { member, only, time, jobs, publish: &|| {} })
+/// Builds what a member has not voted for, and signs its report if this machine has its key.
+pub fn build(call: &Call, work: &GroupWork<'_>) -> Result<GroupBuild> {
+    let GroupWork { member: named, only, time, jobs, publish } = *work;
+    let machine = &call.machine;
+    machine.check_confined()?;
+    let deadline = time.and_then(|time| Instant::now().checked_add(time));
+    let store = machine.store()?;
+
+    // Each package would otherwise connect to the group's nodes anew.
+    let _connected = call.connect(&store, Reach::Peers)?;
+    call.load_votes(&store)?;
+    let group = machine.group()?.ok_or(MemberError::NoGroup)?;
+    group.check_expiry(attest::now())?;
+
+    let own = group.member(&machine.keys().attesters()?);
+    let name = named.or(own).ok_or_else(|| MemberError::NotMember(group.terms().name.clone()))?;
+    if group.members().get(name).is_none() {
+        return Err(MemberError::Unknown { kind: "member", name: name.to_string() }.into());
+    }
+    let is_own = Some(name) == own;
+    if !is_own {
+        check_reached(call, &store)?;
     }
 
-    #[doc(hidden)]
-    pub fn work_for_group(&self, work: &GroupWork<'_>) -> Result<GroupBuild> {
-        let GroupWork { member, only, time, jobs, publish } = *work;
-        self.machine.check_confined()?;
-        let deadline = time.and_then(|time| Instant::now().checked_add(time));
-        let store = self.machine.store()?;
-
-        // Each package would otherwise connect to the group's nodes anew.
-        let _connected = self.connect(&store, Reach::Peers)?;
-        self.load_votes(&store)?;
-        let group = self.machine.group()?.ok_or(MemberError::NoGroup)?;
-        group.check_expiry(attest::now())?;
-
-        let own = group.member(&self.machine.keys().attesters()?);
-        let member =
-            member.or(own).ok_or_else(|| MemberError::NotMember(group.terms().name.clone()))?;
-        if group.members().get(member).is_none() {
-            return Err(MemberError::Unknown { kind: "member", name: member.to_string() }.into());
-        }
-
-        // A job with a key file learns its earlier votes from the mirrors. If it cannot reach them,
-        // it would build everything again.
-        if Some(member) != own
-            && self.insist(&store, self.request.depth)?
-            && let Some(last) = self.request.sync_state.last().filter(|last| last.is_cut_off())
-            && let Some(unreached) = last.unreached()
-        {
-            return Err(unreached.into());
-        }
-
-        let mut agenda = Agenda::new(self, group.clone(), member.clone(), only)?;
-        let all = agenda.jobs.clone();
-        // A package that never finishes in time must not block the same others every day.
-        if time.is_some() && only.is_empty() && !all.is_empty() {
-            let day = attest::now() / SECONDS_PER_DAY;
-            agenda.jobs.rotate_left((day * DAILY_SHIFT) as usize % all.len());
-        }
-
-        let mut builder = self.as_member(member, jobs, deadline);
-        if Some(member) != own && self.request.purpose.may_build() {
-            builder.request.purpose = Purpose::BuildForKeyFile;
-        }
-
-        // If nothing has changed since the last complete run, no package needs an evaluation.
-        let key = format!("group build {:?} {member}", self.machine.home());
-        let has_lost_entries = take_loss_mark(&store);
-        let mut result = GroupBuild::default();
-        if !has_lost_entries
-            && self.machine.cache().get(key.as_bytes()) == Some(builder.progress(&store, &all)?)
-        {
-            result.done.extend(all.iter().map(|job| job.attribute.clone()));
-        } else {
-            result = builder.build_each(&store, agenda, publish)?;
-        }
-
-        // If the key cannot sign, the builds have already said so. A push or the node signs the
-        // report later.
-        if Some(member) == own
-            && let Err(error) = self.report_results(&store, || self.machine.unlocked_key())
-        {
-            debug!(%error, "cannot sign the results");
-        }
-
-        if result.done.len() == all.len() {
-            self.machine.cache().put(key.as_bytes(), &builder.progress(&store, &all)?);
-        }
-
-        result.sort_like(&all);
-        Ok(result)
+    let mut member = Member::new(call, &store, group.clone(), name.clone());
+    let mut agenda = Agenda::new(&member, only)?;
+    let all = agenda.jobs.clone();
+    // A package that never finishes in time must not block the same others every day.
+    if time.is_some() && only.is_empty() && !all.is_empty() {
+        let day = attest::now() / SECONDS_PER_DAY;
+        agenda.jobs.rotate_left((day * DAILY_SHIFT) as usize % all.len());
     }
 
-    /// Returns a call that shares its builds, and counts only the votes of `member`.
-    pub(crate) fn as_member(
-        &self,
-        member: &Name,
-        jobs: Option<usize>,
-        deadline: Option<Instant>,
-    ) -> Self {
-        self.with(|request| {
-            request.policy = Some(json!({ "rule": member, "dissent": "ignore" }));
-            request.is_for_others = true;
-            request.reading = BuildOptions { share: true, jobs, ..BuildOptions::default() };
-            request.limit.deadline = deadline;
-        })
+    member = member.with_limits(jobs, deadline);
+    if !is_own && call.request.purpose.may_build() {
+        member.call.request.purpose = Purpose::BuildForKeyFile;
+    }
+
+    // If nothing has changed since the last complete run, no package needs an evaluation.
+    let key = format!("group build {:?} {name}", machine.home());
+    let has_lost_entries = take_loss_mark(&store);
+    let mut result = GroupBuild::default();
+    if !has_lost_entries && machine.cache().get(key.as_bytes()) == Some(member.progress(&all)?) {
+        result.done.extend(all.iter().map(|job| job.attribute.clone()));
+    } else {
+        result = member.build_each(agenda, publish)?;
+    }
+
+    // If the key cannot sign, the builds have already said so. A push or the node signs the report
+    // later.
+    if is_own
+        && let Some(reporter) = Reporter::open(call, &store)?
+        && let Err(error) = reporter.check_and_sign(|| machine.unlocked_key())
+    {
+        debug!(%error, "cannot sign the results");
+    }
+
+    if result.done.len() == all.len() {
+        machine.cache().put(key.as_bytes(), &member.progress(&all)?);
+    }
+
+    result.sort_like(&all);
+    Ok(result)
+}
+
+/// Fails if no source has answered. A job with a key file learns its earlier votes from the mirrors,
+/// so it would build everything again.
+fn check_reached(call: &Call, store: &Arc<Store>) -> Result<()> {
+    if call.insist(store, call.request.depth)?
+        && let Some(last) = call.request.sync_state.last().filter(|last| last.is_cut_off())
+        && let Some(unreached) = last.unreached()
+    {
+        return Err(unreached.into());
+    }
+    Ok(())
+}
+
+impl Member {
+    /// Marks the archives that a build has left, and returns its outputs and sources among them.
+    pub(crate) fn mark_archives(&self, job: &Job) -> Result<Vec<NarHash>> {
+        let examiner = Examiner::new(&self.call, &self.store, &self.group)?;
+        let package = examiner.examine(&job.set, &job.attribute)?.package;
+        let nars = package.archives().map(|archive| archive.nar);
+        Ok(nars.filter(|nar| self.store.contains(nar)).collect())
+    }
+
+    /// Notes a job's packages for the next report, if the group has reports.
+    pub(crate) fn note(&self, job: &Job) -> Result<()> {
+        if job.set.catalogue().is_none() {
+            return Ok(());
+        }
+        notes::note_results(self, &job.set, &job.attribute)
     }
 
     /// Returns a fingerprint of everything whose change can make finished work unfinished. A
     /// missing or damaged archive changes it by being left out.
-    fn progress(&self, store: &Arc<Store>, jobs: &[Job]) -> Result<Vec<u8>> {
+    fn progress(&self, jobs: &[Job]) -> Result<Vec<u8>> {
         let work = jobs.iter().map(|job| (job.set.nar, &job.attribute));
-        let trust = self.judgement(store, None)?;
+        let trust = self.call.judgement(&self.store, None)?;
         let feeds: Vec<_> = trust
             .voters()
             .keys()
-            .map(|(key, _)| store.head(key).map(|head| (key, head.last())))
+            .map(|(key, _)| self.store.head(key).map(|head| (key, head.last())))
             .collect::<Result<_, _>>()?;
 
-        let mut present = self.machine.offered()?;
+        let mut present = self.call.machine.offered()?;
         for set in BTreeSet::from_iter(jobs.iter().map(|job| job.set.nar)) {
-            present.extend(Stock::new(store.home()).list(&bare(&set)).map_err(LookupError::from)?);
+            present.extend(
+                Stock::new(self.store.home()).list(&bare(&set)).map_err(LookupError::from)?,
+            );
         }
-        present.retain(|nar| store.check_nar(nar).is_ok());
+        present.retain(|nar| self.store.check_nar(nar).is_ok());
 
-        let may_sign = (self.machine.config()?.attests(), self.machine.keys().doubt()?);
+        let may_sign = (self.call.machine.config()?.attests(), self.call.machine.keys().doubt()?);
         let all =
             (BTreeSet::from_iter(work), feeds, trust.voters().ineligible(), present, may_sign);
         Ok(format!("{all:?}").into())
     }
 
-    /// Returns `false` for a job with a key file. It begins with an empty store, and its mirror
-    /// keeps the archives.
-    fn keeps_archives(&self) -> bool {
-        self.request.purpose != Purpose::BuildForKeyFile
-    }
-
-    fn build_each(
-        &self,
-        store: &Arc<Store>,
-        mut agenda: Agenda,
-        publish: &dyn Fn(),
-    ) -> Result<GroupBuild> {
-        let collector = self.without_builds().with(|request| request.limit.deadline = None);
-        let mut space = Space::new(store);
+    fn build_each(&self, mut agenda: Agenda, publish: &dyn Fn()) -> Result<GroupBuild> {
+        let mut collector = self.with_limits(self.call.request.reading.jobs, None);
+        collector.call = collector.call.without_builds();
+        let mut space = Space::new(&self.store);
         let mut result = GroupBuild::default();
 
-        if self.keeps_archives() {
-            let finished = agenda.take_finished(self, store)?;
+        if !self.is_diskless() {
+            let finished = agenda.take_finished(self)?;
             for job in &finished.unsigned {
-                collector.build_job(store, job)?;
+                collector.build_job(job)?;
             }
             result.done.extend(
                 finished.signed.into_iter().chain(finished.unsigned).map(|job| job.attribute),
@@ -223,8 +211,8 @@ impl Call {
         let mut last_duty = Duty::Share;
         loop {
             // Other members may have built packages meanwhile, or the admins withdrawn them.
-            collector.refresh_unless_recent(store, self.request.depth)?;
-            let Some(turn) = agenda.next(self, store)? else { break };
+            collector.call.refresh_unless_recent(&self.store, self.call.request.depth)?;
+            let Some(turn) = agenda.next(self)? else { break };
 
             let is_less_urgent = turn.duty > last_duty;
             if is_less_urgent && result.left.is_empty() {
@@ -233,26 +221,30 @@ impl Call {
             last_duty = turn.duty;
 
             let job = agenda.jobs.remove(turn.index);
-            let mut built = self.build_within_limits(store, &job, &agenda.member, &space);
+            let mut built = self.build_within_limits(&job, &space);
             if built.as_ref().is_err_and(is_full_disk)
-                && space.reclaim(&self.machine, store, true)?
+                && space.reclaim(&self.call.machine, &self.store, true)?
             {
-                built = self.build_within_limits(store, &job, &agenda.member, &space);
+                built = self.build_within_limits(&job, &space);
             }
 
             // This package may have been built as a part of another. The next run will then take it
             // as finished, so its archives must be offered for the push now.
             if built.is_err()
-                && let Err(error) = collector.build_job(store, &job)
+                && let Err(error) = collector.build_job(&job)
             {
                 debug!(job.attribute, %error, "an unfinished package has no archives to offer");
             }
-            if self.keeps_archives() {
-                built = built.and(job.take_stock(self, store, &agenda.group).map(drop));
+            if !self.is_diskless() {
+                built = built.and(self.mark_archives(&job).map(drop));
             }
 
             let attribute = job.attribute;
-            space.reclaim(&self.machine, store, built.as_ref().is_err_and(is_full_disk))?;
+            space.reclaim(
+                &self.call.machine,
+                &self.store,
+                built.as_ref().is_err_and(is_full_disk),
+            )?;
             match built {
                 Ok(()) => result.done.push(attribute),
                 Err(Error::TimeUp) => result.left.push(attribute),
@@ -262,66 +254,62 @@ impl Call {
         }
 
         if space.is_used_up && !result.left.is_empty() {
-            self.machine.tell(Notice::DiskNeededForPush);
+            self.call.machine.tell(Notice::DiskNeededForPush);
         }
         Ok(result)
     }
 
     /// Builds a package, unless the time or the disk space is used up.
-    fn build_within_limits(
-        &self,
-        store: &Arc<Store>,
-        job: &Job,
-        member: &Name,
-        space: &Space,
-    ) -> Result<()> {
-        if space.is_used_up || self.request.limit.deadline.is_some_and(|end| end <= Instant::now())
+    fn build_within_limits(&self, job: &Job, space: &Space) -> Result<()> {
+        if space.is_used_up
+            || self.call.request.limit.deadline.is_some_and(|end| end <= Instant::now())
         {
             return Err(Error::TimeUp);
         }
-        job.until_withdrawn(self, member).build_job(store, job)
+        job.until_withdrawn(self).build_job(job)
     }
 
     /// Builds a package. Signs a failure that would recur on any machine, so that users do not
     /// repeat it.
-    pub(crate) fn build_job(&self, store: &Arc<Store>, job: &Job) -> Result<()> {
+    pub(crate) fn build_job(&self, job: &Job) -> Result<()> {
         // A damaged input has left the store, so the next attempt makes it again.
         let mut damaged = BTreeSet::new();
-        let mut built = self.build_missing(store, job);
+        let mut built = self.build_missing(job);
         while damaged_input(&built).is_some_and(|nar| damaged.insert(nar)) {
-            built = self.build_missing(store, job);
+            built = self.build_missing(job);
         }
 
         if let Err(Error::Failed(failed)) = &built
             && let RealiseError::Build(BuildError::Failed { failure, .. }) = &failed.error
             && let Some((step, kind)) = failure.reproducible_failure()
-            && self.request.purpose != Purpose::BuildForKeyFile
-            && self.machine.config()?.attests()
+            && !self.is_diskless()
+            && self.call.machine.config()?.attests()
         {
-            let attester = self.attester(self.machine.unlocked_key()?, Reach::Peers);
+            let attester = self.call.attester(self.call.machine.unlocked_key()?, Reach::Peers);
             // The build's own error tells more, and the next attempt signs again.
-            if let Err(error) = attester.sign_failure(store, failed.action, step, kind) {
+            if let Err(error) = attester.sign_failure(&self.store, failed.action, step, kind) {
                 debug!(%error, "cannot sign a failure");
             }
         }
 
         built?;
-        job.note(self, store)
+        self.note(job)
     }
 
     /// Builds the steps that lack the member's vote, and restores lost outputs and sources.
-    fn build_missing(&self, store: &Arc<Store>, job: &Job) -> Result<()> {
+    fn build_missing(&self, job: &Job) -> Result<()> {
         let origin = job.origin();
-        let mut evaluation = self.evaluate_in(&origin, Some(&job.attribute), Mode::Build)?;
-        let resolution = self.machine.resolve(&self.judgement(store, None)?, &evaluation)?;
+        let mut evaluation = self.call.evaluate_in(&origin, Some(&job.attribute), Mode::Build)?;
+        let resolution =
+            self.call.machine.resolve(&self.call.judgement(&self.store, None)?, &evaluation)?;
         let first = evaluation.roots.first().cloned();
 
         let mut present = Vec::new();
         let mut lost = Vec::new();
         for node in resolution.nodes.iter().filter(|node| node.root || node.fetch) {
             let NodeState::Accepted { outputs, by, .. } = &node.state else { continue };
-            let is_lost = self.keeps_archives()
-                && outputs.values().any(|output| !store.contains(&output.nar));
+            let is_lost = !self.is_diskless()
+                && outputs.values().any(|output| !self.store.contains(&output.nar));
             if node.root {
                 present.push(outputs);
             }
@@ -332,13 +320,13 @@ impl Call {
             }
         }
 
-        self.machine.offer(store, &evaluation, present)?;
-        if !self.request.purpose.may_build() {
+        self.call.machine.offer(&self.store, &evaluation, present)?;
+        if !self.call.request.purpose.may_build() {
             return Ok(());
         }
 
         if !evaluation.roots.is_empty() {
-            self.build_from(store, &origin, &evaluation, &self.request.reading)?;
+            self.call.build_from(&self.store, &origin, &evaluation, &self.call.request.reading)?;
         }
 
         // A lost source is fetched again while the web still has it. The vote stands even if that
@@ -350,9 +338,12 @@ impl Call {
                 .into_iter()
                 .map(|derivation| Root { derivation, output: None, ..first.clone() })
                 .collect();
-            let options =
-                BuildOptions { keep_going: true, share: false, ..self.request.reading.clone() };
-            self.build_some_from(store, &origin, &evaluation, &options)?;
+            let options = BuildOptions {
+                keep_going: true,
+                share: false,
+                ..self.call.request.reading.clone()
+            };
+            self.call.build_some_from(&self.store, &origin, &evaluation, &options)?;
         }
         Ok(())
     }

@@ -25,6 +25,7 @@ use self::{
     batch::{Batch, FirstPages},
     envelopes::EnvelopePush,
 };
+use super::{builder_keys, reports::Reporter, statements};
 use crate::machine::{Call, Machine, MemberError, Reach, Result, error::extra::ExtraError};
 
 /// Maximum size of another member's feed at a builder's home. A forge refuses a whole commit for
@@ -84,6 +85,15 @@ struct OwnFeeds {
     unlocked: Option<KeyFile>,
 }
 
+/// The update of one mirror.
+struct Push {
+    call: Call,
+    store: Arc<Store>,
+    to: Arc<Destination>,
+    /// The group's version before the push's refresh, which may make the group private.
+    public_version: Option<Document>,
+}
+
 /// Like [`Call::push`], with all options.
 pub fn push(call: &Call, place: &Path, options: PushOptions) -> Result<Pushed> {
     let call = call.with_whole_feeds();
@@ -92,9 +102,26 @@ pub fn push(call: &Call, place: &Path, options: PushOptions) -> Result<Pushed> {
         call.client()?.check_mirrors_are_guarded()?;
     }
 
-    let pushed = call.write_mirror(place, options)?;
-    call.machine.written().note(place);
+    let public_version = public_version(&call.machine)?;
+    let archives = archives_or_default(&call.machine, options.archives)?;
+    let store = call.machine.store()?;
+    let to = Arc::new(destination(&call.machine, &store, place)?);
+    call.refresh(Depth::WholeFeeds)?;
+
+    let push = Push { call, store, to, public_version };
+    let pushed = push.write(archives, options)?;
+    push.call.machine.written().note(place);
     Ok(pushed)
+}
+
+/// Adds the feeds of all voters to the site in `directory`.
+pub fn push_feeds(call: &Call, store: &Arc<Store>, directory: &Path) -> Result<()> {
+    let to = destination(&call.machine, store, directory)?;
+    call.with_whole_feeds().load_votes(store)?;
+
+    let trust = call.judgement(store, None)?;
+    let keys = trust.voters().keys().map(|(key, _)| *key);
+    Ok(push::feeds(&to, store, keys, Vec::new(), usize::MAX)?)
 }
 
 /// Returns the destination of the last `--push`, unless the group has no mirror any more.
@@ -121,7 +148,7 @@ pub fn revision(machine: &Machine, store: &Store) -> Result<String> {
 
     let version = machine.group()?.map(|group| group.id());
     let offered = machine.offered()?.len();
-    let owed = machine.owed_statements(store)?.len();
+    let owed = statements::owed(machine, store)?.len();
 
     // Including the hour causes a push every hour, whose new head keeps the member's votes fresh.
     let hour = attest::now() / 3600;
@@ -130,66 +157,51 @@ pub fn revision(machine: &Machine, store: &Store) -> Result<String> {
 
 pub fn write_page(call: &Call, place: &Path, page: String) -> Result<()> {
     let store = call.machine.store()?;
-    let to = call.machine.destination(&store, place)?;
+    let to = destination(&call.machine, &store, place)?;
     Ok(call.block_on_thread(move || hosting::write_page(&to, &page))??)
 }
 
-impl Call {
-    /// Updates a mirror. `builder` is a key from [`Machine::create_builder`]. It signs the shared
-    /// builds and the releases instead of this machine's key.
-    pub fn push(
-        &self,
-        place: &Path,
-        archives: Option<Archives>,
-        builder: Option<KeyFile>,
-    ) -> Result<Pushed> {
-        push(self, place, PushOptions { archives, builder, ..PushOptions::default() })
-    }
-
-    fn write_mirror(&self, place: &Path, options: PushOptions) -> Result<Pushed> {
-        let PushOptions { archives, sources, builder, splits } = options;
-
-        // Asking the mirrors below may bring a version that makes the group private.
-        let public_version = self.machine.public_version()?;
-        let archives = self.machine.archives_or_default(archives)?;
-
-        let store = self.machine.store()?;
-        let to = Arc::new(self.machine.destination(&store, place)?);
-        self.refresh(Depth::WholeFeeds)?;
-        let group = self.machine.group()?;
-        let own = self.machine.keys().attesters()?;
-        let builder = builder.map(|key| self.machine.unlock(key)).transpose()?;
-        let membership = self.machine.group_file().read()?;
+impl Push {
+    fn write(&self, archives: Archives, options: PushOptions) -> Result<Pushed> {
+        let Self { call, store, to, public_version } = self;
+        let PushOptions { sources, builder, splits, .. } = options;
+        let reporter = Reporter::open(call, store)?;
+        let group = call.machine.group()?;
+        let own = call.machine.keys().attesters()?;
+        let builder = builder.map(|key| call.machine.unlock(key)).transpose()?;
+        let membership = call.machine.group_file().read()?;
         let chain = membership.as_ref().map(|group| &group.chain);
 
         let mut keys = match chain {
-            Some(chain) => self.relayed_keys(&store, chain)?,
+            Some(chain) => self.relayed_keys(chain)?,
             None => BTreeSet::new(),
         };
         let signer = if let Some(key) = builder.as_ref().map(KeyFile::attester) {
-            self.machine.sign_as(&store, group.as_ref(), key)?;
+            builder_keys::sign_as(&call.machine, store, group.as_ref(), key)?;
             keys.remove(&key);
-            self.warn_of_false_entries(&store, &[key])?;
+            if let Some(reporter) = &reporter {
+                reporter.warn_of_false_entries(&[key])?;
+            }
             builder.clone()
         } else {
-            let feeds = self.sign_own(&store, &to)?;
+            let feeds = self.sign_own()?;
             keys.extend(feeds.keys);
             feeds.unlocked
         };
-        let trust = self.judgement(&store, Some("local-only".into()))?;
+        let trust = call.judgement(store, Some("local-only".into()))?;
         add_rotated_keys(&mut keys, &trust);
 
         let releases = if builder.is_none() { self.own_releases(&trust)? } else { Vec::new() };
-        let nars = self.archives(&store, archives, group.as_ref())?;
+        let nars = self.archives(archives, group.as_ref())?;
         let pages = match &group {
-            Some(group) if archives != Archives::None => self.first_pages(&store, group)?,
+            Some(group) if archives != Archives::None => self.first_pages(group)?,
             _ => FirstPages::default(),
         };
 
         if let Some(chain) = chain
-            && !self.machine.is_public()
+            && !is_public(&call.machine)
         {
-            self.machine.check_private_push(chain.current(), public_version.as_ref())?;
+            check_private_push(&call.machine, chain.current(), public_version.as_ref())?;
         }
 
         let member = match &builder {
@@ -197,14 +209,14 @@ impl Call {
             None => group.as_ref().and_then(|group| group.member(&own)).cloned(),
         };
         let builder_statements = match chain {
-            Some(chain) => self.machine.builder_statements(chain)?,
+            Some(chain) => statements::of_builder(&call.machine, chain)?,
             None => Vec::new(),
         };
 
         let batch = Batch {
             to: to.clone(),
             store: store.clone(),
-            cache: self.machine.cache().clone(),
+            cache: call.machine.cache().clone(),
             nars,
             splits,
             has_sources: sources.is_some(),
@@ -215,45 +227,51 @@ impl Call {
             keys,
             has_results: group.as_ref().is_some_and(Document::has_results),
         };
-        let written = self.block_on_thread(move || batch.write())??;
+        let written = call.block_on_thread(move || batch.write())??;
         let mut pushed =
             Pushed { archives: written.sizes, signed: written.signed, group, releases };
 
         if let Some(key) = builder {
-            self.sign_releases_at_home(&store, &to, &key, &mut pushed)?;
-            self.sign_results_at_home(&store, &to, key)?;
+            self.sign_releases_at_home(&key, &mut pushed)?;
+            if let Some(reporter) = &reporter {
+                reporter.sign_at_home(to, key)?;
+            }
         }
         if let (Some(group), Some(member), Some(key)) = (&pushed.group, &member, &signer) {
-            EnvelopePush { call: self, store: &store, to: &to, group, member, key }.run()?;
+            EnvelopePush { call, store, to, group, member, key }.run()?;
         }
         Ok(pushed)
     }
 
     /// Returns the catalogues and the reports of a group. Downloads those that are current.
-    fn first_pages(&self, store: &Arc<Store>, group: &Document) -> Result<FirstPages> {
+    fn first_pages(&self, group: &Document) -> Result<FirstPages> {
         let mut pages = FirstPages::default();
         if !group.has_results() {
             return Ok(pages);
         }
 
-        let reports = self.onlooker(group).client()?.reports(store)?;
+        let reports = self.call.onlooker(group).client()?.reports(&self.store)?;
         for catalogue in group.terms().packages.iter().filter_map(PackageSet::catalogue) {
             reports.pages.catalogue(catalogue.page())?;
         }
 
-        let sets =
-            self.offline_client().known_sets()?.into_iter().chain(group.terms().packages.clone());
+        let sets = self
+            .call
+            .offline_client()
+            .known_sets()?
+            .into_iter()
+            .chain(group.terms().packages.clone());
         pages.catalogues.extend(sets.filter_map(|set| Some(set.catalogue()?.page())));
         pages.reports.extend(reports.signatures.iter().filter_map(|signature| signature.page));
         Ok(pages)
     }
 
     /// Returns the keys of the members, and of the former ones whose feeds users may need.
-    fn relayed_keys(&self, store: &Store, chain: &Chain) -> Result<BTreeSet<AttesterKey>> {
+    fn relayed_keys(&self, chain: &Chain) -> Result<BTreeSet<AttesterKey>> {
         let members = chain.current().members().iter();
         let mut keys = BTreeSet::from_iter(members.map(|(_, member)| member.key));
-        for key in Agreement::read(self.machine.home(), chain)?.relayed_members(chain) {
-            if !store.head(&key)?.is_empty() {
+        for key in Agreement::read(self.call.machine.home(), chain)?.relayed_members(chain) {
+            if !self.store.head(&key)?.is_empty() {
                 keys.insert(key);
             }
         }
@@ -263,7 +281,7 @@ impl Call {
     /// Returns the released packages of this machine, each with the key that has signed it.
     fn own_releases(&self, trust: &TrustState) -> Result<Vec<(AttesterKey, Name)>> {
         let own = Name::new(SELF).expect("the name is valid");
-        let releases = self.machine.releases(trust, &own, None)?;
+        let releases = self.call.machine.releases(trust, &own, None)?;
         let packages = releases.newest().filter(|published| published.release.package.is_some());
         Ok(packages
             .map(|published| {
@@ -274,19 +292,14 @@ impl Call {
 
     /// Signs a job's releases again, with its key file. `publish` has signed them with the key of
     /// the job's temporary store, which no user knows.
-    fn sign_releases_at_home(
-        &self,
-        store: &Arc<Store>,
-        home: &Arc<Destination>,
-        key: &KeyFile,
-        pushed: &mut Pushed,
-    ) -> Result<()> {
-        for release in self.published_here(store)? {
-            let to = home.clone();
-            let store = store.clone();
+    fn sign_releases_at_home(&self, key: &KeyFile, pushed: &mut Pushed) -> Result<()> {
+        for release in self.published_here()? {
+            let to = self.to.clone();
+            let store = self.store.clone();
             let signer = key.clone();
             let signed = release.clone();
             let count = self
+                .call
                 .block_on_thread(move || diskless::sign_release(&to, &store, &signer, signed))??;
 
             let Release { name, version, package, .. } = release;
@@ -303,61 +316,52 @@ impl Call {
 
     /// Returns the valid signed releases from [`Call::publish`]. Unlike the other kinds in a feed,
     /// each has a GC root named `release/NAME@VERSION`.
-    fn published_here(&self, store: &Arc<Store>) -> Result<Vec<Release>> {
-        let trust = self.judgement(store, Some("local-only".into()))?;
-        let own =
-            self.machine.releases(&trust, &Name::new(SELF).expect("the name is valid"), None)?;
+    fn published_here(&self) -> Result<Vec<Release>> {
+        let trust = self.call.judgement(&self.store, Some("local-only".into()))?;
+        let own = self.call.machine.releases(
+            &trust,
+            &Name::new(SELF).expect("the name is valid"),
+            None,
+        )?;
 
         // A GC root whose name does not parse was not made by `publish`.
-        let pinned = store.pins()?.into_keys().filter_map(|pin| {
+        let pinned = self.store.pins()?.into_keys().filter_map(|pin| {
             let (name, version) = pin.strip_prefix("release/")?.split_once('@')?;
             own.get(&name.parse().ok()?, Some(&version.parse().ok()?))
         });
         Ok(pinned.map(|published| published.release.clone()).collect())
     }
 
-    /// Adds the feeds of all voters to the site in `directory`.
-    pub fn push_feeds(&self, store: &Arc<Store>, directory: &Path) -> Result<()> {
-        let to = self.machine.destination(store, directory)?;
-        self.with_whole_feeds().load_votes(store)?;
-
-        let trust = self.judgement(store, None)?;
-        let keys = trust.voters().keys().map(|(key, _)| *key);
-        Ok(push::feeds(&to, store, keys, Vec::new(), usize::MAX)?)
-    }
-
-    fn archives(
-        &self,
-        store: &Arc<Store>,
-        kind: Archives,
-        group: Option<&Document>,
-    ) -> Result<BTreeSet<NarHash>> {
+    fn archives(&self, kind: Archives, group: Option<&Document>) -> Result<BTreeSet<NarHash>> {
         let mut nars = BTreeSet::new();
         if kind == Archives::None {
             return Ok(nars);
         }
 
         for set in group.iter().flat_map(|group| &group.terms().packages) {
-            self.published_archive(store, set.archive())
+            self.call
+                .published_archive(&self.store, set.archive())
                 .map_err(|error| MemberError::Set(error.into()))?;
             nars.insert(set.nar);
         }
 
         // Projects may have locked the earlier sets, so a new mirror needs those too.
-        nars.extend(self.offline_client().known_sets()?.iter().map(|set| set.nar));
-        nars.extend(self.machine.offered()?);
+        nars.extend(self.call.offline_client().known_sets()?.iter().map(|set| set.nar));
+        nars.extend(self.call.machine.offered()?);
 
         // Users can compare the results of a disputed step only if each side supplies its own.
-        for action in store.disputed_actions()? {
-            let outputs = store.realisation(&action)?.into_iter().flat_map(|built| built.outputs);
+        for action in self.store.disputed_actions()? {
+            let outputs =
+                self.store.realisation(&action)?.into_iter().flat_map(|built| built.outputs);
             nars.extend(outputs.map(|(_, output)| output.nar));
         }
 
-        let releases = store.pins()?.into_iter().filter(|(name, _)| name.starts_with("release/"));
+        let releases =
+            self.store.pins()?.into_iter().filter(|(name, _)| name.starts_with("release/"));
         nars.extend(releases.flat_map(|(_, nars)| nars));
 
         if kind == Archives::All {
-            for built in store.realisations()? {
+            for built in self.store.realisations()? {
                 nars.extend(built?.outputs.values().map(|output| output.nar));
             }
         }
@@ -365,47 +369,49 @@ impl Call {
     }
 
     /// Completes this machine's feed with the statements that it owes, and with a new head.
-    fn sign_own(&self, store: &Arc<Store>, to: &Destination) -> Result<OwnFeeds> {
-        let own = self.machine.keys().attesters()?;
-        let Some(key) = self.machine.keys().attester()? else {
+    fn sign_own(&self) -> Result<OwnFeeds> {
+        let own = self.call.machine.keys().attesters()?;
+        let Some(key) = self.call.machine.keys().attester()? else {
             return Ok(OwnFeeds { keys: own, unlocked: None });
         };
 
-        let is_member = self.machine.group()?.is_some_and(|group| group.member(&own).is_some());
-        let owes_nothing = !is_member && self.machine.owed_statements(store)?.is_empty();
-        if owes_nothing && own.len() == 1 && store.head(&key)?.is_empty() {
+        let is_member =
+            self.call.machine.group()?.is_some_and(|group| group.member(&own).is_some());
+        let owes_nothing =
+            !is_member && statements::owed(&self.call.machine, &self.store)?.is_empty();
+        if owes_nothing && own.len() == 1 && self.store.head(&key)?.is_empty() {
             return Ok(OwnFeeds::default());
         }
 
         // The owner of a void key must still be able to publish its revocation.
-        if attest::invalidation_of_next(store, &key)?.is_some() {
+        if attest::invalidation_of_next(&self.store, &key)?.is_some() {
             return Ok(OwnFeeds { keys: own, unlocked: None });
         }
 
-        if self.machine.group()?.is_some_and(|group| group.has_results()) {
-            push::check_own_segments(to, store, key)?;
+        if self.call.machine.group()?.is_some_and(|group| group.has_results()) {
+            push::check_own_segments(&self.to, &self.store, key)?;
         } else {
-            push::check_own(to, store, key)?;
+            push::check_own(&self.to, &self.store, key)?;
         }
 
-        let unlocked = self.machine.unlocked_key()?;
-        let attester = self.attester(unlocked.clone(), Reach::Peers);
-        for body in self.machine.owed_statements(store)? {
-            attester.append(store, body)?;
+        let unlocked = self.call.machine.unlocked_key()?;
+        let attester = self.call.attester(unlocked.clone(), Reach::Peers);
+        for body in statements::owed(&self.call.machine, &self.store)? {
+            attester.append(&self.store, body)?;
         }
 
-        let signing = store.lock_signing().map_err(store::LookupError::from)?;
+        let signing = self.store.lock_signing().map_err(store::LookupError::from)?;
         if let Some(checkpoint) =
-            mirror::index::stored_checkpoint(store, self.machine.cache(), &key)?
+            mirror::index::stored_checkpoint(&self.store, self.call.machine.cache(), &key)?
         {
-            attester.append(store, checkpoint)?;
+            attester.append(&self.store, checkpoint)?;
         }
         drop(signing);
 
-        if is_member {
-            self.report_results(store, || Ok(attester.key.clone()))?;
+        if is_member && let Some(reporter) = Reporter::open(&self.call, &self.store)? {
+            reporter.check_and_sign(|| Ok(attester.key.clone()))?;
         }
-        attester.sign_head(store)?;
+        attester.sign_head(&self.store)?;
         Ok(OwnFeeds { keys: own, unlocked: Some(unlocked) })
     }
 }
@@ -420,45 +426,47 @@ fn add_rotated_keys(keys: &mut BTreeSet<AttesterKey>, trust: &TrustState) {
     }
 }
 
-impl Machine {
-    fn is_public(&self) -> bool {
-        Audience::read(self.home()) == Audience::Everyone
-    }
+fn is_public(machine: &Machine) -> bool {
+    Audience::read(machine.home()) == Audience::Everyone
+}
 
-    /// Returns the last known version of the store's group, unless the group is private.
-    fn public_version(&self) -> Result<Option<Document>> {
-        let Some(group) = self.group()? else { return Ok(None) };
-        if self.is_public() { Ok(Some(group)) } else { Ok(None) }
-    }
+/// Returns the last known version of the store's group, unless the group is private.
+fn public_version(machine: &Machine) -> Result<Option<Document>> {
+    let Some(group) = machine.group()? else { return Ok(None) };
+    if is_public(machine) { Ok(Some(group)) } else { Ok(None) }
+}
 
-    /// Returns the archives to push. A store that serves only its named peers has no default,
-    /// because anyone may read a mirror.
-    fn archives_or_default(&self, chosen: Option<Archives>) -> Result<Archives> {
-        if self.config()?.network.peers_only && chosen.is_none() {
-            return Err(MemberError::PeersOnly.into());
+/// Returns the archives to push. A store that serves only its named peers has no default,
+/// because anyone may read a mirror.
+fn archives_or_default(machine: &Machine, chosen: Option<Archives>) -> Result<Archives> {
+    if machine.config()?.network.peers_only && chosen.is_none() {
+        return Err(MemberError::PeersOnly.into());
+    }
+    Ok(chosen.unwrap_or(Archives::Outputs))
+}
+
+/// Fails if the destination may be a mirror from the time when the group was public.
+fn check_private_push(
+    machine: &Machine,
+    current: &Document,
+    last_public: Option<&Document>,
+) -> Result<()> {
+    if !has_guarded_mirror(machine, current)? || last_public.is_some_and(|old| old != current) {
+        return Err(ExtraError::PushMayLeak.into());
+    }
+    Ok(())
+}
+
+/// Returns `false` if a private group has no mirror, or only the web servers of its nodes.
+fn has_guarded_mirror(machine: &Machine, group: &Document) -> Result<bool> {
+    for mirror in &group.terms().mirrors {
+        if group.secret().is_none() || machine.group_files().has_login(mirror)? {
+            return Ok(true);
         }
-        Ok(chosen.unwrap_or(Archives::Outputs))
     }
+    Ok(false)
+}
 
-    /// Fails if the destination may be a mirror from the time when the group was public.
-    fn check_private_push(&self, current: &Document, last_public: Option<&Document>) -> Result<()> {
-        if !self.has_guarded_mirror(current)? || last_public.is_some_and(|old| old != current) {
-            return Err(ExtraError::PushMayLeak.into());
-        }
-        Ok(())
-    }
-
-    /// Returns `false` if a private group has no mirror, or only the web servers of its nodes.
-    fn has_guarded_mirror(&self, group: &Document) -> Result<bool> {
-        for mirror in &group.terms().mirrors {
-            if group.secret().is_none() || self.group_files().has_login(mirror)? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    pub(super) fn destination(&self, store: &Store, place: &Path) -> Result<Destination> {
-        Ok(Destination::open(place, store, &self.config()?.fetch)?)
-    }
+fn destination(machine: &Machine, store: &Store, place: &Path) -> Result<Destination> {
+    Ok(Destination::open(place, store, &machine.config()?.fetch)?)
 }

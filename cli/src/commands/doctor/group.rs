@@ -1,6 +1,6 @@
 //! Checks who decides in the store's group, and what a single key could do to it.
 
-use node::{machine::Call, member::pushing};
+use node::{admin::keys, machine::Call, member::pushing};
 use report::{agreement, exit::CliError};
 
 use super::{Check, State};
@@ -18,7 +18,8 @@ pub(super) fn authority(call: &Call) -> Result<Vec<Check>, CliError> {
             agreement::REVIEW,
         ));
     }
-    if machine.exposed_admin(&standing.document, pushing::remembered(machine)?.is_some())?.is_some()
+    if keys::exposed_admin(machine, &standing.document, pushing::remembered(machine)?.is_some())?
+        .is_some()
     {
         checks.push(warning(agreement::EXPOSED_ADMIN, agreement::HAND_OVER));
     }

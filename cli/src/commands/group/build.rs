@@ -2,7 +2,10 @@
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
-use node::member::builds::{GroupBuild, GroupWork};
+use node::member::{
+    builds::{self, GroupBuild, GroupWork},
+    reports::Reporter,
+};
 use protocol::{name::Name, plain::escape_line};
 use report::{exit::CliError, output};
 use serde_json::json;
@@ -53,7 +56,7 @@ impl Build {
             jobs: self.jobs.map(usize::from),
             publish: &|| self.push_early(context),
         };
-        let built = call.work_for_group(&work);
+        let built = builds::build(&call, &work);
         let has_signed = built.is_ok();
         let outcome = built.map_err(CliError::from).and_then(|built| report_build(context, built));
 
@@ -69,8 +72,11 @@ impl Build {
         }
 
         // A push has put the report's pages on a mirror. Nodes must fetch them instead.
-        if self.push.is_none() && has_signed {
-            call.deliver_report(&context.machine.store()?)?;
+        if self.push.is_none()
+            && has_signed
+            && let Some(reporter) = Reporter::open(&call, &context.machine.store()?)?
+        {
+            reporter.deliver()?;
         }
         outcome
     }

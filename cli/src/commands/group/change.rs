@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use node::{
+    admin::{Admin, drafting::Additions},
     machine::{Changes, MemberError},
     member::pushing,
 };
@@ -40,27 +41,27 @@ impl Change {
 
         let mut document = self.draft.document(context)?;
         let call = context.call();
-        let previous = call.predecessor(&document)?;
+        let admin = Admin::open(&call)?;
+        let previous = admin.predecessor(&document)?;
         if previous.iter().chain([&document]).any(|version| version.terms().threshold > 1) {
             return Err(CliError::new(Code::Failed, "further admins must sign this change")
                 .hint("pass the options to `assize group draft`, and let the admins run `assize group sign`"));
         }
 
         review_draft(context, previous.as_ref(), &document, self.yes)?;
-        call.sign_group(&mut document)?;
+        admin.sign(&mut document)?;
         warn_of_exposed_admin(context, &document, self.push.is_some())?;
 
         // The admin has reviewed only this change. An earlier change that they have not agreed to
         // may have been signed with a stolen key, so joining must not agree to it as a side effect.
-        let split = machine.group_files().split()?;
         let plan = call.plan_join(document.clone(), None)?;
         let is_agreed_so_far = machine.group_files().open_change()?.is_none();
         call.join(if is_agreed_so_far { plan } else { plan.without_agreeing() })?;
 
         // Machines leave the other branch of a split only for a version with a greater number.
-        while split.iter().flatten().any(|tip| tip.terms().number >= document.terms().number) {
-            document = call.draft_group(&Changes::default())?;
-            call.sign_group(&mut document)?;
+        while admin.is_outrun(&document) {
+            document = Admin::open(&call)?.draft(&Changes::default(), &Additions::default())?;
+            admin.sign(&mut document)?;
             call.join(call.plan_join(document.clone(), None)?.without_agreeing())?;
         }
 

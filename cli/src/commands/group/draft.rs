@@ -3,7 +3,10 @@
 use std::{path::PathBuf, time::Duration};
 
 use node::{
-    admin::drafting::Additions,
+    admin::{
+        Admin,
+        drafting::{self, Additions},
+    },
     machine::{Changes, Member, Project},
     member::pushing,
     mirror::Address,
@@ -186,7 +189,7 @@ impl Draft {
         let document = self.document(context)?;
         output::raw(document.to_string().as_bytes())?;
 
-        if context.machine.offer_drafted_set(&document)? {
+        if drafting::offer_drafted_set(&context.machine, &document)? {
             publish_set(context)?;
         }
         context.tell("save the draft, and let the admins run `assize group sign FILE`");
@@ -229,7 +232,7 @@ impl Draft {
             has_results: has_results(self.format, is_new),
             served,
         };
-        Ok(context.call().draft(&changes, &additions)?)
+        Ok(Admin::open(&context.call())?.draft(&changes, &additions)?)
     }
 }
 

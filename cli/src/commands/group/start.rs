@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use node::admin::Admin;
 use node::{machine::Member, mirror::invitation::Invitation};
 use platform::shell::{quote, quote_path};
 use protocol::name::Name;
@@ -244,7 +245,7 @@ fn sign_and_join(
     // Signing before the question is safe, because the signature stays in memory unless the user
     // agrees.
     let mut document = draft.document(context)?;
-    context.call().sign_group(&mut document)?;
+    Admin::open(&context.call())?.sign(&mut document)?;
     let plan = silent.call().plan_join(document, None)?;
     join::consent(context, &plan, yes)?;
 

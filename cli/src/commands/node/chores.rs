@@ -1,20 +1,22 @@
-//! Repeats the duties of a running node, and logs their results.
+//! Starts the tasks of a running node, and logs their results.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     pin::Pin,
     sync::{Arc, Mutex, PoisonError},
-    time::{Duration, Instant},
 };
 
 use node::{
-    daemon::{Follower, Keeper, Kept, Lookout, Reporter, Worked, Worker},
+    daemon::{
+        Daemon, Follower, Keeper, Kept, Lookout, Pace, ReportTask, Stop, Worked, Worker,
+        sign_due_statements,
+    },
     driver::NodeEvent,
-    machine::{Error, Event, Frontend, Reach, notice::Notice},
+    machine::{Error, Event, Frontend, notice::Notice},
     member::pushing,
     net::vitals::Vitals,
 };
-use platform::files::{ChangeStamp, change_stamp};
+use platform::files::change_stamp;
 use report::{
     conditions::{self, Condition, Kind},
     exit::CliError,
@@ -24,7 +26,6 @@ use report::{
 };
 use serde_json::json;
 use store::Store;
-use tokio::{sync::watch, task::JoinSet, time::timeout};
 use tracing::{debug, info};
 use trust::turns::Duty;
 
@@ -35,21 +36,6 @@ use super::{
 };
 use crate::{commands::push::Push, context::Context, passphrase};
 
-/// Interval at which an idle chore looks for work.
-const IDLE_PAUSE: Duration = Duration::from_secs(1);
-
-/// Interval at which an idle chore takes a step although the [`Pulse`] has not changed.
-const QUIET_PAUSE: Duration = Duration::from_secs(10);
-
-/// The pause between two pieces of work, in which garbage can be collected.
-const BUSY_PAUSE: Duration = Duration::from_millis(30);
-
-/// Minimum pause after costly work.
-const RESTING_PAUSE: Duration = Duration::from_secs(5);
-
-/// Maximum pause of a chore that is slow, or keeps failing.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
-
 /// Maximum number of warnings that are remembered in order not to repeat them.
 const WARNINGS_MAX: usize = 1024;
 
@@ -59,22 +45,7 @@ const GETS_NO_VOTE: &str = "gets no vote from this member";
 const MEND_SET: &str =
     "if the package is at fault, an admin must mend it with `assize group change --packages`";
 
-/// The result of one step of a chore, which decides the pause before the next one.
-enum Pace {
-    Idle,
-    /// The chore has done something, and may have more to do.
-    Busy,
-    /// The chore has done something that is too costly to repeat at once.
-    Resting,
-}
-
 type Step = Result<Pace, CliError>;
-
-/// The running chores.
-pub(super) struct Chores {
-    shared: Arc<Shared>,
-    tasks: JoinSet<()>,
-}
 
 struct Shared {
     context: Context,
@@ -82,15 +53,6 @@ struct Shared {
     background: Arc<Background>,
     vitals: Vitals,
     troubles: Troubles,
-}
-
-/// A value that is cheap to take, and changes with nearly everything that gives a chore work.
-#[derive(PartialEq)]
-struct Pulse {
-    revision: Option<[u8; 32]>,
-    news: u64,
-    /// The store's directory changes whenever one of its small files is replaced.
-    files: [Option<ChangeStamp>; 3],
 }
 
 /// The state of the chore that builds.
@@ -107,7 +69,7 @@ struct Background {
     warned: Mutex<BTreeSet<String>>,
     /// The compiler that the last build has lacked.
     compiler: Mutex<Option<Condition>>,
-    is_stopping: watch::Sender<bool>,
+    stop: Stop,
 }
 
 /// Returns `true` if a warning in the log says that a member cannot build one package, or any.
@@ -120,77 +82,68 @@ pub(super) fn spawn(
     store: &Arc<Store>,
     log: &Arc<Mutex<Log>>,
     vitals: Vitals,
-) -> Chores {
+) -> Daemon {
     let troubles = Troubles::new(store.home());
     let background = Arc::new(Background {
         log: log.clone(),
         warned: Mutex::default(),
         compiler: Mutex::default(),
-        is_stopping: watch::Sender::new(false),
+        stop: Stop::default(),
     });
     let context = context.with_call(context.call().with_frontend(background.clone()));
-    let mut chores = Chores {
-        shared: Arc::new(Shared { context, store: store.clone(), background, vitals, troubles }),
-        tasks: JoinSet::new(),
-    };
-    chores.repeat("the votes of this machine become stale", (), |shared, ()| shared.stay_fresh());
-    chores.repeat("this node gets no updates from the group", Follower::default(), Shared::follow);
-    chores.repeat(BUILDS_NOTHING, Building::default(), Shared::build);
-    chores.repeat(
+    let mut daemon = Daemon::new(&context.machine, store, vitals.clone(), background.stop.clone());
+    let shared = Arc::new(Shared { context, store: store.clone(), background, vitals, troubles });
+
+    start(&mut daemon, &shared, "the votes of this machine become stale", (), |shared, ()| {
+        sign_due_statements(&shared.context.call(), &shared.store)?;
+        Ok(Pace::Idle)
+    });
+    start(
+        &mut daemon,
+        &shared,
+        "this node gets no updates from the group",
+        Follower::default(),
+        Shared::follow,
+    );
+    start(&mut daemon, &shared, BUILDS_NOTHING, Building::default(), Shared::build);
+    start(
+        &mut daemon,
+        &shared,
         "users get no signed results from this member",
-        Reporter::default(),
+        ReportTask::default(),
         Shared::sign_results,
     );
-    chores.repeat("this node keeps nothing for the group", Keeper::default(), Shared::keep);
-    chores.repeat("the mirror gets no updates", None, Shared::push);
-    chores.repeat("dissent may go unnoticed", Lookout::default(), Shared::look_out);
-    chores.repeat(NOT_DELIVERED, Courier::new(), |shared, courier| {
+    start(
+        &mut daemon,
+        &shared,
+        "this node keeps nothing for the group",
+        Keeper::default(),
+        Shared::keep,
+    );
+    start(&mut daemon, &shared, "the mirror gets no updates", None, Shared::push);
+    start(&mut daemon, &shared, "dissent may go unnoticed", Lookout::default(), Shared::look_out);
+    start(&mut daemon, &shared, NOT_DELIVERED, Courier::new(), |shared, courier| {
         shared.check_surroundings();
         courier.step(&shared.context.call(), &shared.store).map(|()| Pace::Idle)
     });
-    chores
+    daemon
 }
 
-impl Chores {
-    /// Calls `step` until the node stops. `effect` describes the effect of its failure.
-    fn repeat<S: Send + 'static>(
-        &mut self,
-        effect: &'static str,
-        mut state: S,
-        step: impl Fn(&Shared, &mut S) -> Step + Send + 'static,
-    ) {
-        let shared = self.shared.clone();
-        let runtime = tokio::runtime::Handle::current();
-        self.tasks.spawn_blocking(move || {
-            let mut pause = Duration::ZERO;
-            let mut idle_at = None;
-            let mut begun = Instant::now();
-            while runtime.block_on(timeout(pause, shared.background.interruption())).is_err() {
-                let pulse = Some(shared.pulse());
-                if pulse == idle_at && begun.elapsed() < QUIET_PAUSE {
-                    continue;
-                }
-
-                begun = Instant::now();
-                let result = step(&shared, &mut state);
-                idle_at = pulse.filter(|_| matches!(result, Ok(Pace::Idle)));
-                pause = match result {
-                    Ok(Pace::Busy) => BUSY_PAUSE,
-                    Ok(Pace::Resting) => (begun.elapsed() * 4).clamp(RESTING_PAUSE, PAUSE_MAX),
-                    Ok(Pace::Idle) => (begun.elapsed() * 2).clamp(IDLE_PAUSE, PAUSE_MAX),
-                    Err(_) => (pause * 2).clamp(IDLE_PAUSE, PAUSE_MAX),
-                };
-                shared
-                    .report(effect, result.err().map(|error| describe(Kind::Duty, effect, &error)));
-            }
-        });
-    }
-
-    /// Interrupts the chores, and gives them some time to release the store.
-    pub(super) async fn stop(mut self, time: Duration) {
-        self.shared.background.is_stopping.send_replace(true);
-        let _ = timeout(time, async { while self.tasks.join_next().await.is_some() {} }).await;
-    }
+/// Starts a task with its state. `effect` describes the effect of its failure.
+fn start<S: Send + 'static>(
+    daemon: &mut Daemon,
+    shared: &Arc<Shared>,
+    effect: &'static str,
+    mut state: S,
+    step: fn(&Shared, &mut S) -> Step,
+) {
+    let shared = shared.clone();
+    daemon.repeat(move || {
+        let result = step(&shared, &mut state);
+        shared
+            .report(effect, result.as_ref().err().map(|error| describe(Kind::Duty, effect, error)));
+        result.unwrap_or(Pace::Failed)
+    });
 }
 
 fn describe(kind: Kind, effect: &str, error: &CliError) -> Condition {
@@ -202,23 +155,11 @@ fn describe(kind: Kind, effect: &str, error: &CliError) -> Condition {
 impl Shared {
     /// Replaces the conditions of one source, and logs the new ones.
     fn report(&self, source: &'static str, conditions: impl IntoIterator<Item = Condition>) {
-        if *self.background.is_stopping.borrow() {
+        if self.background.stop.is_requested() {
             return;
         }
         for text in self.troubles.set(source, Vec::from_iter(conditions)) {
             self.background.write_warning(&text);
-        }
-    }
-
-    fn pulse(&self) -> Pulse {
-        let machine = &self.context.machine;
-        let keys = machine.keys().path().with_file_name("");
-        Pulse {
-            // The chores themselves report an index that cannot be read.
-            revision: self.store.revision().ok().flatten(),
-            news: self.vitals.news(),
-            files: [machine.home(), machine.config_file(), &keys]
-                .map(|path| change_stamp(path).ok()),
         }
     }
 
@@ -237,27 +178,6 @@ impl Shared {
             "executable",
             is_replaced.then(|| Condition::new(Kind::Executable, fact, "restart the node")),
         );
-    }
-
-    /// Keeps this machine's votes fresh (SPEC §10.8).
-    fn stay_fresh(&self) -> Step {
-        let Self { context, store, .. } = self;
-        let machine = &context.machine;
-        let call = context.call();
-        if let Some(own) = machine.keys().attester()?
-            && (!machine.owed_statements(store)?.is_empty()
-                || node::attest::is_head_due(store, &own)?)
-        {
-            // A mirror may know entries of this key that the store has lost. Another chore reports
-            // the failure to ask.
-            let _ = call.refresh_unless_recent(store, node::sync::Depth::WholeFeeds);
-            let attester = call.attester(machine.unlock_silently(machine.key()?)?, Reach::Peers);
-            for body in machine.owed_statements(store)? {
-                attester.append(store, body)?;
-            }
-            attester.refresh_head(store)?;
-        }
-        Ok(Pace::Idle)
     }
 
     fn follow(&self, follower: &mut Follower) -> Step {
@@ -312,7 +232,7 @@ impl Shared {
         }
     }
 
-    fn sign_results(&self, reporter: &mut Reporter) -> Step {
+    fn sign_results(&self, reporter: &mut ReportTask) -> Step {
         let reported = reporter.step(&self.context.call(), &self.store, self.vitals.news())?;
         let Some(reported) = reported else { return Ok(Pace::Idle) };
         self.report("results", reported.false_entries.iter().map(conditions::false_entry));
@@ -437,7 +357,6 @@ impl Frontend for Background {
     }
 
     fn interruption(&self) -> Pin<Box<dyn Future<Output = ()>>> {
-        let mut is_stopping = self.is_stopping.subscribe();
-        Box::pin(async move { _ = is_stopping.wait_for(|is_stopping| *is_stopping).await })
+        Box::pin(self.stop.clone().requested())
     }
 }

@@ -6,36 +6,36 @@ use eval::{Evaluation, Mode};
 use local::tree::{Packed, Tree};
 use store::Assembly;
 use tracing::debug;
-use trust::group::{Document, GroupError, PackageSet, Terms};
+use trust::group::{GroupError, PackageSet, Terms};
 
 use super::{Changes, own_version};
 use crate::{
-    machine::{Allowed, Call, PackageOrigin, Project, Result, release::publishing::add_tree},
+    admin::{Admin, catalogue},
+    machine::{Allowed, PackageOrigin, Project, Result, release::publishing::add_tree},
     release::{self, PROJECT},
 };
 
 /// The attribute in which a set lists the packages that `assize eval --list` omits.
 const HIDDEN_PACKAGES: &str = "hiddenPackages";
 
-impl Call {
+impl Admin {
     /// Replaces the sets in `terms`. Users keep the current set until the delay of a new one is
     /// over.
     pub(super) fn change_packages(
         &self,
         terms: &mut Terms,
-        current: Option<&Document>,
         changes: &Changes,
         has_results: bool,
     ) -> Result<()> {
-        self.replace_sets(terms, current, changes)?;
+        self.replace_sets(terms, changes)?;
 
         for set in &mut terms.packages {
             *set = match set.catalogue() {
                 None if has_results => {
-                    let tree = self.tree_from_peers(set.archive())?;
-                    set.with_catalogue(self.make_catalogue(&tree, &set.attributes)?)
+                    let tree = self.call.tree_from_peers(set.archive())?;
+                    set.with_catalogue(catalogue::make(&self.call, &tree, &set.attributes)?)
                 }
-                Some(_) if !has_results => self.with_list(set)?,
+                Some(_) if !has_results => self.call.with_list(set)?,
                 _ => continue,
             };
         }
@@ -44,19 +44,14 @@ impl Call {
 
     /// Chooses the sets. A new one lists its attributes, which the caller turns into a catalogue if
     /// the format has those.
-    fn replace_sets(
-        &self,
-        terms: &mut Terms,
-        current: Option<&Document>,
-        changes: &Changes,
-    ) -> Result<()> {
+    fn replace_sets(&self, terms: &mut Terms, changes: &Changes) -> Result<()> {
         let now = attest::now();
-        let used = current.map(|current| current.packages(now).clone());
+        let used = self.current.as_ref().map(|current| current.packages(now).clone());
         terms.packages.retain(|set| Some(set) == used.as_ref() || set.from > now);
 
         let tree = match (&changes.packages, terms.packages.last()) {
             (None, Some(_)) if changes.only.is_empty() => return Ok(()),
-            (None, Some(newest)) => self.tree_from_peers(newest.archive())?,
+            (None, Some(newest)) => self.call.tree_from_peers(newest.archive())?,
             (project, _) => {
                 terms.assize = own_version();
                 self.pin_packages(project.as_ref().unwrap_or(&Project::builtin()), changes.allowed)?
@@ -84,7 +79,7 @@ impl Call {
 
     /// Returns the packages of `new` that the members have built so far, or all if they built all.
     fn kept_attributes(&self, last: &PackageSet, new: &Tree) -> Result<Vec<String>> {
-        let last = match self.with_list(last) {
+        let last = match self.call.with_list(last) {
             Ok(listed) => listed,
             // If the catalogue is lost, the document still has the number of its packages. The same
             // number in the new set suggests that the members have built all.
@@ -96,7 +91,8 @@ impl Call {
 
         let before = BTreeSet::from_iter(&last.attributes);
         // A set that is lost or broken must still be replaceable.
-        let all = self.tree_from_peers(last.archive()).and_then(|tree| self.attributes(&tree, &[]));
+        let all =
+            self.call.tree_from_peers(last.archive()).and_then(|tree| self.attributes(&tree, &[]));
         if all.is_ok_and(|attributes| BTreeSet::from_iter(&attributes) == before) {
             return self.attributes(new, &[]);
         }
@@ -127,15 +123,15 @@ impl Call {
 
     /// Adds a source tree to the store, with a project, its sets and this version's library.
     fn pin_packages(&self, project: &Project, allowed: Allowed) -> Result<Tree> {
-        let store = self.machine.store()?;
-        let cache = self.machine.cache();
+        let store = self.call.machine.store()?;
+        let cache = self.call.machine.cache();
 
         let mut parts: Vec<(String, _)> = Vec::new();
         if project.builtin {
-            parts.push((PROJECT.into(), self.machine.builtin_set()?.path));
+            parts.push((PROJECT.into(), self.call.machine.builtin_set()?.path));
         } else {
-            let request = self.request(project, None, None, Mode::List)?;
-            let copy = self.machine.copy_project(&request.root, allowed)?;
+            let request = self.call.request(project, None, None, Mode::List)?;
+            let copy = self.call.machine.copy_project(&request.root, allowed)?;
             add_tree(&store, &copy)?;
             allowed.check(&store, &request.root, &copy.archive.nar)?;
             parts.extend(request.sets.into_iter().chain([(PROJECT.into(), copy.path)]));
@@ -178,7 +174,7 @@ impl Call {
     }
 
     fn evaluate_in_tree(&self, tree: &Tree, attribute: &str, mode: Mode) -> Result<Evaluation> {
-        self.run_evaluation(
+        self.call.run_evaluation(
             &PackageOrigin::Undelivered(tree.path.clone()),
             &mut release::request(tree, attribute, mode)?,
         )

@@ -24,6 +24,7 @@ use crate::machine::{
     results::catalogues::is_within,
     votes::{lineage::Lineage, listings},
 };
+use crate::member::Member;
 
 /// Minimum interval between two searches for the package of one action. A search can also fail
 /// because the cache has lost what a recipe reads.
@@ -48,7 +49,8 @@ impl EnvelopePush<'_> {
             return Ok(());
         }
 
-        let reader = self.call.unattended().within_store().as_member(self.member, None, None);
+        let local = self.call.unattended().within_store();
+        let reader = Member::new(&local, self.store, self.group.clone(), self.member.clone()).call;
         let trust = reader.judgement(self.store, None)?;
         let sets = self.group.terms().packages.iter().rev().map(|set| self.call.with_list(set));
         let mut listed =

@@ -7,7 +7,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::key::KeyFile;
 use eval::Mode;
 use protocol::{
     evidence::Evidence,
@@ -31,6 +30,7 @@ use trust::{
     },
 };
 
+use super::Reporter;
 use crate::machine::{
     Call, Error, PackageOrigin, Result,
     notice::{FalseEntry, Notice},
@@ -40,7 +40,7 @@ use crate::machine::{
 /// Time after which a command checks no further entry. The next one goes on from there.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// The result of [`Call::check_results`].
+/// The result of [`Reporter::check`].
 pub struct Checked {
     pub false_entries: Vec<FalseEntry>,
     /// `false` if the time was up before all available entries were checked.
@@ -287,57 +287,35 @@ impl Checker<'_> {
     }
 }
 
-impl Call {
+impl Reporter {
     /// Checks the others' entries as a command does, and warns of false ones.
-    pub(crate) fn warn_of_false_entries(
-        &self,
-        store: &Arc<Store>,
-        own: &[AttesterKey],
-    ) -> Result<()> {
-        for entry in self.check_results(store, own, COMMAND_TIME_MAX)?.false_entries {
-            self.machine.tell(Notice::FalseEntry(&entry));
+    pub(crate) fn warn_of_false_entries(&self, own: &[AttesterKey]) -> Result<()> {
+        for entry in self.check(own, COMMAND_TIME_MAX)?.false_entries {
+            self.call.machine.tell(Notice::FalseEntry(&entry));
         }
         Ok(())
     }
 
-    /// Checks the others' entries, and then signs this member's report if one is due.
-    pub(crate) fn report_results(
-        &self,
-        store: &Arc<Store>,
-        unlock: impl FnOnce() -> Result<KeyFile>,
-    ) -> Result<()> {
-        self.warn_of_false_entries(store, &self.machine.keys().attesters()?)?;
-        self.sign_results(store, unlock)
-    }
-
     /// Checks the new entries of all members but the one with the keys `own`, for about `time`. The store
     /// must have their whole feeds.
-    #[doc(hidden)]
-    pub fn check_results(
-        &self,
-        store: &Arc<Store>,
-        own: &[AttesterKey],
-        time: Duration,
-    ) -> Result<Checked> {
-        let Some(group) = self.machine.group()?.filter(Document::has_results) else {
-            return Ok(Checked { false_entries: Vec::new(), is_complete: true });
-        };
-        let call = &self.onlooker(&group);
+    pub(crate) fn check(&self, own: &[AttesterKey], time: Duration) -> Result<Checked> {
+        let group = &self.group;
+        let call = &self.call.onlooker(group);
         let checker = Checker {
             call,
-            reports: call.client()?.reports(store)?,
+            reports: call.client()?.reports(&self.store)?,
             own,
             end: Instant::now() + time,
         };
 
-        for set in &call.offline_client().reported_sets(&group)? {
+        for set in &call.offline_client().reported_sets(group)? {
             for table in checker.reports.tables(&set.nar).filter(|table| !own.contains(&table.key))
             {
                 checker.check_table(set, &table)?;
             }
         }
         Ok(Checked {
-            false_entries: known(call, store)?,
+            false_entries: known(call, &self.store)?,
             is_complete: Instant::now() < checker.end,
         })
     }

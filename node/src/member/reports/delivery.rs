@@ -3,19 +3,15 @@
 
 use std::{
     collections::BTreeSet,
-    sync::Arc,
     time::{Duration, Instant},
 };
 
 use protocol::id::NarHash;
-use store::Store;
 use sync::Depth;
-use trust::{
-    group::Document,
-    results::{Entry, table},
-};
+use trust::results::{Entry, table};
 
-use crate::machine::{Call, Reach, Result, notice::Notice};
+use super::Reporter;
+use crate::machine::{Reach, Result, notice::Notice};
 
 /// Maximum time for which no further page arrives. A node that rests after costly work looks for new
 /// reports within this time.
@@ -24,29 +20,27 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(35);
 /// Interval at which the nodes are asked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 
-impl Call {
+impl Reporter {
     /// Keeps a temporary node running until the pages have arrived, and warns if they do not. A running
     /// node serves them by itself.
-    #[doc(hidden)]
-    pub fn deliver_report(&self, store: &Arc<Store>) -> Result<()> {
-        let files = self.machine.group_files();
-        let Some(group) = files.document()?.filter(Document::has_results) else { return Ok(()) };
-        let is_running = net::control::NodeClient::connect(store.home()).is_ok();
-        if is_running || !files.has_nodes()? || self.is_offline() {
+    pub fn deliver(&self) -> Result<()> {
+        let files = self.call.machine.group_files();
+        let is_running = net::control::NodeClient::connect(self.store.home()).is_ok();
+        if is_running || !files.has_nodes()? || self.call.is_offline() {
             return Ok(());
         }
 
-        let mut missing = self.report_pages(store, &group)?;
+        let mut missing = self.report_pages()?;
         if missing.is_empty() {
             return Ok(());
         }
 
-        let client = self.client()?;
-        let connection = client.connect(store, Reach::Peers, Depth::Votes)?;
+        let client = self.call.client()?;
+        let connection = client.connect(&self.store, Reach::Peers, Depth::Votes)?;
         client.wait_for_peers(&connection)?;
 
         let handle = client.peers.handle();
-        self.block_on(async {
+        self.call.block_on(async {
             let mut progress_at = Instant::now();
             while progress_at.elapsed() < PROGRESS_TIMEOUT
                 && !handle.company().await.nodes.is_empty()
@@ -64,22 +58,23 @@ impl Call {
         })?;
 
         if !missing.is_empty() {
-            self.machine.tell(Notice::ReportUndelivered);
+            self.call.machine.tell(Notice::ReportUndelivered);
         }
         Ok(())
     }
 
     /// Returns the pages that users need of this member's last report.
-    fn report_pages(&self, store: &Arc<Store>, group: &Document) -> Result<BTreeSet<NarHash>> {
-        let reports = self.within_store().onlooker(group).client()?.reports(store)?;
-        let own = self.machine.keys().attesters()?;
+    fn report_pages(&self) -> Result<BTreeSet<NarHash>> {
+        let reports =
+            self.call.within_store().onlooker(&self.group).client()?.reports(&self.store)?;
+        let own = self.call.machine.keys().attesters()?;
         let Some(signature) = reports.signatures.iter().find(|signed| own.contains(&signed.key))
         else {
             return Ok(BTreeSet::new());
         };
 
         let mut pages = Vec::from_iter(signature.page);
-        for set in &group.terms().packages {
+        for set in &self.group.terms().packages {
             let Some(first) =
                 signature.report.as_ref().and_then(|report| report.tables.get(&set.nar))
             else {
@@ -89,6 +84,6 @@ impl Call {
             let results = contents.entries.into_values().flat_map(serde_json::from_value::<Entry>);
             pages.extend(contents.pages.into_iter().chain(results.map(|result| result.details)));
         }
-        Ok(pages.into_iter().map(|page| page.nar).filter(|nar| store.contains(nar)).collect())
+        Ok(pages.into_iter().map(|page| page.nar).filter(|nar| self.store.contains(nar)).collect())
     }
 }

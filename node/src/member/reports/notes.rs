@@ -4,17 +4,16 @@ use std::{
     collections::BTreeSet,
     fs, io,
     path::{Path, PathBuf},
-    sync::Arc,
 };
 
 use eval::Mode;
 use protocol::{format::Format, id::NarHash};
 use serde::{Deserialize, Serialize};
-use store::Store;
 use tracing::warn;
 use trust::{group::PackageSet, results::Details};
 
-use crate::machine::{Call, PackageOrigin, Result, results::details::from_evaluation};
+use crate::machine::{PackageOrigin, Result, results::details::from_evaluation};
+use crate::member::Member;
 
 const FORMAT: Format = Format { name: "note", version: 1 };
 
@@ -73,36 +72,29 @@ impl Note {
     }
 }
 
-impl Call {
-    /// Notes each package in an attribute of a set whose steps are all known. The call must
-    /// count only the votes of one member.
-    pub(crate) fn note_results(
-        &self,
-        store: &Arc<Store>,
-        set: &PackageSet,
-        attribute: &str,
-    ) -> Result<()> {
-        let reader = self.without_builds();
-        let trust = reader.judgement(store, None)?;
-        let origin = PackageOrigin::Group(set.clone());
+/// Notes each package in an attribute of a set whose steps all have the member's vote.
+pub(crate) fn note_results(member: &Member, set: &PackageSet, attribute: &str) -> Result<()> {
+    let reader = member.call.without_builds();
+    let store = &member.store;
+    let trust = reader.judgement(store, None)?;
+    let origin = PackageOrigin::Group(set.clone());
 
-        let whole = reader.evaluate_in(&origin, Some(attribute), Mode::Build)?;
-        for name in whole.roots.iter().map(|root| &root.attribute) {
-            // The steps of a package must not depend on the others that were evaluated with it.
-            let alone = if whole.roots.len() == 1 {
-                &whole
-            } else {
-                &reader.evaluate_in(&origin, Some(name), Mode::Build)?
-            };
-            let details = from_evaluation(alone, |action, package| {
-                let (known, _) = trust.outputs(&action.id(), Some(action), package)?;
-                Ok(known.map(|(outputs, _)| outputs))
-            })?;
-            if let Some(details) = details {
-                Note { version: FORMAT.version, set: set.nar, name: name.clone(), details }
-                    .save(store.home())?;
-            }
+    let whole = reader.evaluate_in(&origin, Some(attribute), Mode::Build)?;
+    for name in whole.roots.iter().map(|root| &root.attribute) {
+        // The steps of a package must not depend on the others that were evaluated with it.
+        let alone = if whole.roots.len() == 1 {
+            &whole
+        } else {
+            &reader.evaluate_in(&origin, Some(name), Mode::Build)?
+        };
+        let details = from_evaluation(alone, |action, package| {
+            let (known, _) = trust.outputs(&action.id(), Some(action), package)?;
+            Ok(known.map(|(outputs, _)| outputs))
+        })?;
+        if let Some(details) = details {
+            Note { version: FORMAT.version, set: set.nar, name: name.clone(), details }
+                .save(store.home())?;
         }
-        Ok(())
     }
+    Ok(())
 }

@@ -34,7 +34,7 @@ use trust::{
 
 use self::due::Previous;
 use super::{
-    checking,
+    Reporter, checking,
     notes::{self, Note},
 };
 use crate::machine::{Call, Reach, Result};
@@ -316,31 +316,26 @@ impl<'d> Drafter<'d> {
     }
 }
 
-impl Call {
+impl Reporter {
     /// Signs a report with this machine's key, if it is a member's and one is due. `unlock` is called
     /// only then.
-    #[doc(hidden)]
-    pub fn sign_results(
-        &self,
-        store: &Arc<Store>,
-        unlock: impl FnOnce() -> Result<KeyFile>,
-    ) -> Result<()> {
-        let group = self.machine.group()?.filter(Document::has_results);
-        let Some((group, key)) = group.zip(self.machine.keys().attester()?) else { return Ok(()) };
-        let local = self.unattended().within_store();
+    pub(crate) fn sign(&self, unlock: impl FnOnce() -> Result<KeyFile>) -> Result<()> {
+        let Self { call, store, group } = self;
+        let Some(key) = call.machine.keys().attester()? else { return Ok(()) };
+        let local = call.unattended().within_store();
 
         // Unlocking the key can fail, so a trial first shows whether a report is due at all.
-        let Some(mut trial) = Drafter::new(&local, store, &group, key, &[])? else { return Ok(()) };
+        let Some(mut trial) = Drafter::new(&local, store, group, key, &[])? else { return Ok(()) };
         if trial.draft()?.is_none() {
             return trial.remove_used_notes();
         }
-        let attester = self.attester(unlock()?, Reach::Peers);
+        let attester = call.attester(unlock()?, Reach::Peers);
         attester.check(store)?;
 
         // A report speaks for all entries before its own, so no vote may come in between.
         let _protected = store.inhibit_gc().map_err(LookupError::from)?;
         let _signing = store.lock_signing().map_err(LookupError::from)?;
-        let Some(mut drafter) = Drafter::new(&local, store, &group, key, &[])? else {
+        let Some(mut drafter) = Drafter::new(&local, store, group, key, &[])? else {
             return Ok(());
         };
         if let Some(draft) = drafter.draft()? {
@@ -355,29 +350,22 @@ impl Call {
         drafter.remove_used_notes()
     }
 
-    /// Like [`Call::sign_results`], for a builder without a disk whose votes its home has just got. The
+    /// Like [`Reporter::sign`], for a builder without a disk whose votes its home has just got. The
     /// pages repeat signatures that may never be published, so they must not enter the store either.
-    pub(crate) fn sign_results_at_home(
-        &self,
-        store: &Arc<Store>,
-        home: &Arc<Destination>,
-        key: KeyFile,
-    ) -> Result<()> {
-        let Some(group) = self.machine.group()?.filter(Document::has_results) else {
-            return Ok(());
-        };
+    pub(crate) fn sign_at_home(&self, home: &Arc<Destination>, key: KeyFile) -> Result<()> {
+        let Self { call, store, group } = self;
         let attester = key.attester();
         let (to, known) = (home.clone(), store.clone());
         let unstored =
-            self.block_on_thread(move || diskless::unstored_entries(&to, &known, attester))??;
+            call.block_on_thread(move || diskless::unstored_entries(&to, &known, attester))??;
 
-        let Some(mut drafter) = Drafter::new(self, store, &group, attester, &unstored)? else {
+        let Some(mut drafter) = Drafter::new(call, store, group, attester, &unstored)? else {
             return Ok(());
         };
         let Some(draft) = drafter.draft()? else { return Ok(()) };
 
         let (to, store) = (home.clone(), store.clone());
-        Ok(self.block_on_thread(move || {
+        Ok(call.block_on_thread(move || {
             PagePush { to: &to, store: &store, unstored: &draft.pages }.report(draft.report)?;
             let (_, ends) = diskless::sign_with(&to, &store, &key, &[draft.statement])?;
             push::feeds(&to, &store, [], ends, usize::MAX)
