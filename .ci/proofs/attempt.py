@@ -1,4 +1,4 @@
-"""Runs the tests and the commands of one claim."""
+"""Runs the tests and the commands of one check."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ from pathlib import Path
 import logs
 import process
 import rust_tests
-from claims import CACHE, Claim, Failure
+from checks import CACHE, Check, Failure
 from logs import Result, Test
 
 BASH = ["bash", "-euo", "pipefail", "-c"]
@@ -20,7 +20,7 @@ SLOWEST_TESTS = 15
 
 
 class Tally:
-    """The results of all tests so far, and what they have skipped. Several threads may attempt claims at once."""
+    """The results of all tests so far, and what they have skipped. Several threads may attempt checks at once."""
 
     def __init__(self, deadline: float | None = None) -> None:
         self.deadline = deadline
@@ -28,40 +28,40 @@ class Tally:
         self.skips: list[str] = []
         self.calls: dict[str, list[rust_tests.Call]] = {}
 
-    def prepare(self, claims: list[Claim]) -> None:
-        """Installs the tools of claims and compiles their tests, so that neither disturbs a running test."""
-        kits = sorted({kit for claim in claims for kit in claim.kits})
+    def prepare(self, checks: list[Check]) -> None:
+        """Installs the tools of checks and compiles their tests, so that neither disturbs a running test."""
+        tool_sets = sorted({tool_set for check in checks for tool_set in check.tool_sets})
         try:
-            process.install(kits)
+            process.install(tool_sets)
         except Failure as failure:
-            print(f"warning: {failure}, so the claims that need them will fail", flush=True)
-        self.calls |= rust_tests.plan(claims, self.deadline)
+            print(f"warning: {failure}, so the checks that need them will fail", flush=True)
+        self.calls |= rust_tests.plan(checks, self.deadline)
 
-    def attempt(self, claim: Claim) -> list[str]:
+    def attempt(self, check: Check) -> list[str]:
         """Returns the reasons for which tests have skipped a part."""
-        process.install(claim.kits)
-        if claim.name not in self.calls:
-            self.calls |= rust_tests.plan([claim], self.deadline)
-        if not self.calls[claim.name] and not claim.commands:
-            raise Failure(f'it has no command, and no test has #[ignore = "{claim.reason}"]')
+        process.install(check.tool_sets)
+        if check.name not in self.calls:
+            self.calls |= rust_tests.plan([check], self.deadline)
+        if not self.calls[check.name] and not check.commands:
+            raise Failure(f'it has no command, and no test has #[ignore = "{check.reason}"]')
 
         skipped: list[str] = []
         with self.environment(skipped) as common:
-            env = claim.env | common
+            env = check.env | common
             results = []
-            # The suites of a claim share servers and stores, so they run in turn.
-            for call in self.calls[claim.name]:
+            # The suites of a check share servers and stores, so they run in turn.
+            for call in self.calls[check.name]:
                 results.append(call.run(env, self.deadline))
                 results[-1].print()
 
             with ThreadPoolExecutor() as pool:
-                results += pool.map(lambda command: self.run_command(claim, command, env), claim.commands)
+                results += pool.map(lambda command: self.run_command(check, command, env), check.commands)
         self.add(results)
         return skipped
 
-    def attempt_first_tier(self, claims: list[Claim]) -> None:
+    def attempt_first_tier(self, checks: list[Check]) -> None:
         with self.environment([]) as env:
-            self.add(rust_tests.run_first_tier(claims, env))
+            self.add(rust_tests.run_first_tier(checks, env))
 
     @contextmanager
     def environment(self, skipped: list[str]) -> Iterator[dict[str, str]]:
@@ -73,14 +73,14 @@ class Tally:
                 skipped += sorted(set(skips.read().splitlines()))
                 self.skips += skipped
 
-    def run_command(self, claim: Claim, command: str, env: dict[str, str]) -> Result:
-        # Any other claim runs alone and can take hours, so it shows its progress.
-        if not claim.group:
+    def run_command(self, check: Check, command: str, env: dict[str, str]) -> Result:
+        # Any other check runs alone and can take hours, so it shows its progress.
+        if not check.group:
             if code := process.run([*BASH, command], self.deadline, env):
                 raise Failure(f"its command exits with {code}")
-            return Result(claim.name, 0, "", has_failed=False)
+            return Result(check.name, 0, "", has_failed=False)
 
-        name = claim.name if len(claim.commands) == 1 else f"{claim.name} {command.split()[-1]}"
+        name = check.name if len(check.commands) == 1 else f"{check.name} {command.split()[-1]}"
         result = logs.run(name, [*BASH, command], self.deadline, env)
         if not result.tests:
             outcome = "FAILED" if result.has_failed else "ok"

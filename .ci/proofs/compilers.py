@@ -1,4 +1,4 @@
-"""Takes a compiler's locked files from a store, for the claims that only use the compiler."""
+"""Takes a compiler's locked files from a store, for the checks that only use the compiler."""
 
 import json
 import os
@@ -7,12 +7,12 @@ import subprocess
 from dataclasses import dataclass
 from typing import IO
 
-from claims import CACHE, ROOT, Claim, Failure
+from checks import CACHE, ROOT, Check, Failure
 
 
 @dataclass
 class Compiler:
-    """The field `compiler` of the claim that runs a recipe."""
+    """The field `compiler` of the check that runs a recipe."""
 
     # The file with the locked hashes, relative to the repository.
     locked: str
@@ -44,7 +44,7 @@ class Compiler:
         shutil.copy(ROOT / self.locked, directory / "files.json")
 
 
-def find_in_store(claim: Claim) -> Compiler | None:
-    """Returns the compiler that a claim builds, if a store already has all its locked files."""
-    compiler = Compiler(**claim.compiler) if claim.compiler else None
+def find_in_store(check: Check) -> Compiler | None:
+    """Returns the compiler that a check builds, if a store already has all its locked files."""
+    compiler = Compiler(**check.compiler) if check.compiler else None
     return compiler if compiler and compiler.is_in_store() else None

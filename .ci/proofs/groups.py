@@ -4,7 +4,7 @@ import os
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 
-from claims import Claim
+from checks import Check
 from table import Row
 
 # Maximum number of groups that run at once. Their tests often wait for nodes and servers, so there are more groups
@@ -12,16 +12,16 @@ from table import Row
 PARALLEL_GROUPS_MAX = int(os.environ.get("ASSIZE_PARALLEL_GROUPS") or 3)
 
 
-def with_needs(groups: list[Claim], claims: dict[str, Claim]) -> list[Claim]:
+def with_needs(groups: list[Check], checks: dict[str, Check]) -> list[Check]:
     """Inserts each group that others need before the first of them."""
-    ordered: dict[str, Claim] = {}
+    ordered: dict[str, Check] = {}
     for group in groups:
-        needed = with_needs([claims[need] for need in group.needs], claims)
-        ordered |= {claim.name: claim for claim in [*needed, group]}
+        needed = with_needs([checks[need] for need in group.needs], checks)
+        ordered |= {check.name: check for check in [*needed, group]}
     return list(ordered.values())
 
 
-def longest_first(groups: list[Claim], rows: dict[str, Row]) -> list[Claim]:
+def longest_first(groups: list[Check], rows: dict[str, Row]) -> list[Check]:
     """With this order, only short groups are left at the end, so no core waits long for the others."""
     def seconds(name: str) -> int:
         return rows[name].seconds if name in rows else 0
@@ -29,13 +29,13 @@ def longest_first(groups: list[Claim], rows: dict[str, Row]) -> list[Claim]:
     return sorted(groups, key=lambda group: -sum(map(seconds, [group.name, *group.needs])))
 
 
-def run(groups: list[Claim], attempt: Callable[[Claim], object]) -> None:
+def run(groups: list[Check], attempt: Callable[[Check], object]) -> None:
     """Calls `attempt` for the groups in their order. A group lets later ones pass until those that it needs have ended.
 
     `groups` must include the needed groups.
     """
     waiting = list(groups)
-    running: dict[Future[object], Claim] = {}
+    running: dict[Future[object], Check] = {}
     ended: set[str] = set()
     with ThreadPoolExecutor(PARALLEL_GROUPS_MAX) as pool:
         while waiting or running:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import process
-from claims import ROOT
+from checks import ROOT
 
 # The number of tests that a Rust program runs at once.
 THREADS = int(os.environ.get("RUST_TEST_THREADS") or len(os.sched_getaffinity(0)))

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import process
-from claims import CACHE, ROOT, Failure
+from checks import CACHE, ROOT, Failure
 
 # One line for each build. Builds are spread over many runs, and packages share them.
 MEASURED = CACHE / "measured.jsonl"

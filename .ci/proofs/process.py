@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import IO
 
-from claims import ROOT, Failure
+from checks import ROOT, Failure
 
 # Maximum time in which a command can stop its servers, in seconds.
 GRACE_SECONDS = 10
@@ -41,7 +41,7 @@ def run(
             meanwhile()
             if deadline and time.monotonic() > deadline:
                 raise Failure("the time is up")
-        # An interruption is no failure of the claim, so it must leave the table as it is.
+        # An interruption is no failure of the check, so it must leave the table as it is.
         raise SystemExit(1)
     finally:
         _stop(child)
@@ -64,7 +64,7 @@ def exit_on_signals() -> None:
         signal.signal(number, interrupt)
 
 
-def install(kits: list[str]) -> None:
+def install(tool_sets: list[str]) -> None:
     # sudo may need the terminal.
-    if kits and subprocess.run([ROOT / ".ci/setup", *kits]).returncode:
+    if tool_sets and subprocess.run([ROOT / ".ci/setup", *tool_sets]).returncode:
         raise Failure("tools are missing")

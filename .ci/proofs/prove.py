@@ -1,6 +1,6 @@
-"""Proves claims, and records the results in tests/proved.txt.
+"""Proves checks, and records the results in tests/proved.txt.
 
-Without names, takes the claims that have changed, have failed or were never proved. After an interruption, the same
+Without names, takes the checks that have changed, have failed or were never proved. After an interruption, the same
 command continues the work. Groups of tests run side by side, so 'tests/*' proves all of them at once.
 docs/contributing/proofs.md has the rules.
 """
@@ -18,7 +18,7 @@ import process
 import table
 import turns
 from attempt import provide_assize
-from claims import Failure
+from checks import Failure
 from prover import DUE, Prover, State
 
 # With `--for` or `--list`, the maximum time for evaluating packages. In an empty store, some need long builds for that.
@@ -42,19 +42,19 @@ def print_states(states: dict[str, State]) -> None:
     if names[State.PASSED]:
         oldest = min(names[State.PASSED], key=lambda name: dates[name])
         print(f"oldest success without a key: {oldest}@{dates[oldest]}")
-    print(f"of {len(states)} claims, {len(names[State.FRESH])} are fresh and {len(names[State.PASSED])} have passed")
+    print(f"of {len(states)} checks, {len(names[State.FRESH])} are fresh and {len(names[State.PASSED])} have passed")
 
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog=".ci/prove", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="NAME",
-                        help="a claim, or a pattern like 'go/*'; it runs unless it is fresh")
-    parser.add_argument("--list", action="store_true", help="only list the claims that need a proof")
+                        help="a check, or a pattern like 'go/*'; it runs unless it is fresh")
+    parser.add_argument("--list", action="store_true", help="only list the checks that need a proof")
     parser.add_argument("--again", action="store_true", help="also repeat all others, and packages in an empty store")
     parser.add_argument("--since", metavar="COMMIT",
-                        help="like --again, but begin with the claims that the changes since this commit concern")
+                        help="like --again, but begin with the checks that the changes since this commit concern")
     parser.add_argument("--except", dest="excepted", action="append", default=[], metavar="NAME",
-                        help="leave out a claim, or a pattern")
+                        help="leave out a check, or a pattern")
     parser.add_argument("--from-store", type=Path, metavar="STORE",
                         help="check and record the packages that this store has already built")
     parser.add_argument("--for", dest="budget", type=float, metavar="SECONDS",
@@ -67,12 +67,12 @@ def parse_options() -> argparse.Namespace:
 
 
 def choose(prover: Prover, names: list[str], options: argparse.Namespace) -> list[str]:
-    """Returns the claims that need a proof, the cheapest first. Evaluates the packages among `names`."""
+    """Returns the checks that need a proof, the cheapest first. Evaluates the packages among `names`."""
     is_hurried = options.list or options.budget is not None
     limit = time.monotonic() + EVALUATION_SECONDS if is_hurried else prover.deadline
     names = sorted(names, key=lambda name: prover.cost(name, may_estimate=True))
 
-    # Nothing shows whether a claim without a key still holds, so its name is reason enough to repeat it.
+    # Nothing shows whether a check without a key still holds, so its name is reason enough to repeat it.
     wanted = list(State) if options.again or options.since else [*DUE, State.PASSED] if options.names else DUE
     return [name for name in names if prover.state(name, limit) in wanted]
 
@@ -85,8 +85,8 @@ def prove_in_turn(prover: Prover, names: list[str]) -> None:
 
 def prove_all(prover: Prover, names: list[str], options: argparse.Namespace) -> None:
     """The groups test Assize's own code, so they usually run before any package is evaluated or built."""
-    others = [name for name in names if not prover.claims[name].group]
-    tests = [prover.claims[name] for name in choose(prover, [name for name in names if name not in others], options)]
+    others = [name for name in names if not prover.checks[name].group]
+    tests = [prover.checks[name] for name in choose(prover, [name for name in names if name not in others], options)]
     if not options.since:
         prover.prove_groups(groups.longest_first(tests, prover.rows))
         prove_in_turn(prover, choose(prover, others, options))
@@ -110,10 +110,10 @@ def main(work: Path) -> bool:
     deadline = None if options.timeout is None else start + options.timeout
     provide_assize(work, deadline)
     prover = Prover(deadline, None if options.budget is None else start + options.budget)
-    claims = prover.claims
-    if unknown := [pattern for pattern in options.names if not any(fnmatchcase(name, pattern) for name in claims)]:
-        raise Failure(f"no claim matches `{unknown[0]}`\nhint: tests/proofs.toml has the names, apart from packages")
-    names = [name for name in claims if matches(name, options.names or ["*"]) and not matches(name, options.excepted)]
+    checks = prover.checks
+    if unknown := [pattern for pattern in options.names if not any(fnmatchcase(name, pattern) for name in checks)]:
+        raise Failure(f"no check matches `{unknown[0]}`\nhint: tests/proofs.toml has the names, apart from packages")
+    names = [name for name in checks if matches(name, options.names or ["*"]) and not matches(name, options.excepted)]
     if options.from_store:
         return prover.record_built(names, options.from_store.resolve())
 
@@ -124,7 +124,7 @@ def main(work: Path) -> bool:
 
     states = {name: prover.states[name] for name in names}
     for name, is_proved in prover.attempted.items():
-        states[name] = State.FAILED if not is_proved else State.FRESH if claims[name].has_key else State.PASSED
+        states[name] = State.FAILED if not is_proved else State.FRESH if checks[name].has_key else State.PASSED
     prover.tally.print_slowest()
     print_states(states)
     prover.tally.print_total()

@@ -1,4 +1,4 @@
-"""Compares claims with their rows in the table, proves them, and records the results."""
+"""Compares checks with their rows in the table, proves them, and records the results."""
 
 import datetime
 import math
@@ -13,7 +13,7 @@ import groups
 import package_set
 import table
 from attempt import Tally
-from claims import CACHE, Claim, Claims, Failure, git
+from checks import CACHE, Check, Checks, Failure, git
 from package_set import Store
 from table import EMPTY, Row
 
@@ -23,7 +23,7 @@ COMMIT_DIGITS = 8
 
 class State(StrEnum):
     FRESH = "fresh"
-    # The last attempt of a claim without a key has succeeded.
+    # The last attempt of a check without a key has succeeded.
     PASSED = "passed"
     FAILED = "failed"
     CHANGED = "changed"
@@ -42,61 +42,61 @@ class Prover:
         self.budget_end = budget_end
         # A commit that is made during the run has not been compiled.
         self.commit = git("rev-parse", "HEAD")[:COMMIT_DIGITS]
-        self.source = Claims()
-        self.claims = self.source.all(self.store(Claim("", store="set")).names())
+        self.source = Checks()
+        self.checks = self.source.all(self.store(Check("", store="set")).names())
         self.tally = Tally(deadline)
         # The table at the start of this run, and the states that have been derived from it.
         self.rows = table.read(table.PATH)
         self.states: dict[str, State] = {}
-        # The result of each claim that this run has attempted.
+        # The result of each check that this run has attempted.
         self.attempted: dict[str, bool] = {}
-        # The compilers that the stores have at their first use, by the claims that would build them.
+        # The compilers that the stores have at their first use, by the checks that would build them.
         self.stored: dict[str, compilers.Compiler | None] = {}
         self.restored: set[str] = set()
 
-    def store(self, claim: Claim) -> Store:
-        return Store(CACHE / claim.store, CACHE / claim.store, self.deadline)
+    def store(self, check: Check) -> Store:
+        return Store(CACHE / check.store, CACHE / check.store, self.deadline)
 
-    def key(self, claim: Claim, deadline: float | None) -> str:
+    def key(self, check: Check, deadline: float | None) -> str:
         """The key of a twin has the recorded outputs of its packages, so those must be fresh."""
-        if claim.store:
+        if check.store:
             if deadline and time.monotonic() > deadline:
                 raise Failure("the time is up")
-            return replace(self.store(claim), deadline=deadline).hash_inputs(claim.name)
-        if claim.twin:
+            return replace(self.store(check), deadline=deadline).hash_inputs(check.name)
+        if check.twin:
             rows = table.read(table.PATH)
-            return self.source.hash_twin(claim, [rows[package].output for package in claim.needs])
-        return self.source.hash_files(claim) if claim.inputs else EMPTY
+            return self.source.hash_twin(check, [rows[package].output for package in check.needs])
+        return self.source.hash_files(check) if check.inputs else EMPTY
 
     def state(self, name: str, deadline: float | None) -> State:
         """Evaluates a package only once, although its twins ask for its state too."""
         if name not in self.states:
-            self.states[name] = self.compare_with_row(self.claims[name], deadline)
+            self.states[name] = self.compare_with_row(self.checks[name], deadline)
         return self.states[name]
 
-    def compare_with_row(self, claim: Claim, deadline: float | None) -> State:
-        row = self.rows.get(claim.name)
+    def compare_with_row(self, check: Check, deadline: float | None) -> State:
+        row = self.rows.get(check.name)
         if not row:
             return State.NEVER_PROVED
-        if not claim.has_key:
+        if not check.has_key:
             return State.PASSED if row.result == "ok" else State.FAILED
-        if claim.twin and (unsure := {self.state(package, deadline) for package in claim.needs} - {State.FRESH}):
+        if check.twin and (unsure := {self.state(package, deadline) for package in check.needs} - {State.FRESH}):
             return State.NOT_EVALUATED if unsure == {State.NOT_EVALUATED} else State.CHANGED
         try:
-            if self.key(claim, deadline) != row.key:
+            if self.key(check, deadline) != row.key:
                 return State.CHANGED
         except Failure:
             return State.NOT_EVALUATED
         return State.FRESH if row.result == "ok" else State.FAILED
 
     def cost(self, name: str, may_estimate: bool = False) -> float:
-        """Returns the recorded seconds of a claim and of those that it needs."""
+        """Returns the recorded seconds of a check and of those that it needs."""
         if name in self.attempted:
             return 0
         row = self.rows.get(name)
         estimate = package_set.estimate(name) if may_estimate else None
         own = row.seconds if row and row.has_succeeded else math.inf if estimate is None else estimate
-        needs = [need for need in self.claims[name].needs if not self.stored_compiler(need)]
+        needs = [need for need in self.checks[name].needs if not self.stored_compiler(need)]
         return own + sum(self.cost(need, may_estimate) for need in needs)
 
     def fits(self, name: str) -> bool:
@@ -107,11 +107,11 @@ class Prover:
 
     def stored_compiler(self, name: str) -> compilers.Compiler | None:
         if name not in self.stored:
-            self.stored[name] = compilers.find_in_store(self.claims[name])
+            self.stored[name] = compilers.find_in_store(self.checks[name])
         return self.stored[name]
 
     def provide(self, need: str) -> bool:
-        """A needed claim runs even if it is fresh, because this machine may lack its results.
+        """A needed check runs even if it is fresh, because this machine may lack its results.
 
         The exception is a compiler whose locked files are in the store. Its row then stays as it is.
         """
@@ -123,22 +123,22 @@ class Prover:
             self.restored.add(need)
         return True
 
-    def prove_groups(self, chosen: list[Claim]) -> None:
+    def prove_groups(self, chosen: list[Check]) -> None:
         """Proves groups side by side, and begins them in this order."""
-        fitting = groups.with_needs([group for group in chosen if self.fits(group.name)], self.claims)
+        fitting = groups.with_needs([group for group in chosen if self.fits(group.name)], self.checks)
         self.tally.prepare(fitting)
         groups.run(fitting, lambda group: self.fits(group.name) and self.prove(group.name))
 
     def prove(self, name: str, from_scratch: bool = False) -> bool:
         if name in self.attempted:
             return self.attempted[name]
-        claim = self.claims[name]
+        check = self.checks[name]
         try:
-            if missing := next((need for need in claim.needs if not self.provide(need)), None):
+            if missing := next((need for need in check.needs if not self.provide(need)), None):
                 raise Failure(f"it needs {missing}")
             report(f"proving {name}")
             start = time.monotonic()
-            self.attempt(claim, from_scratch)
+            self.attempt(check, from_scratch)
             report(f"proved {name}: {time.monotonic() - start:.0f} s")
             self.attempted[name] = True
         except Failure as failure:
@@ -150,47 +150,47 @@ class Prover:
         """Proves the packages that another run has built in the store `home`, which therefore has their compilers."""
         built = []
         for name in names:
-            if self.claims[name].store and Store(home, home, self.deadline).has_built(name):
-                self.claims[name] = replace(self.claims[name], store=str(home), needs=[])
+            if self.checks[name].store and Store(home, home, self.deadline).has_built(name):
+                self.checks[name] = replace(self.checks[name], store=str(home), needs=[])
                 built.append(name)
 
-        print(f"the store has built {len(built)} of {len(names)} claims", flush=True)
+        print(f"the store has built {len(built)} of {len(names)} checks", flush=True)
         results = [self.prove(name) for name in built]
         return all(results)
 
-    def attempt(self, claim: Claim, from_scratch: bool) -> None:
-        """Records a success. Records a failure too, unless the claim has a key that differs from its row's."""
-        old = table.read(table.PATH).get(claim.name, Row(claim.name, "failed"))
-        key = self.key(claim, self.deadline)
+    def attempt(self, check: Check, from_scratch: bool) -> None:
+        """Records a success. Records a failure too, unless the check has a key that differs from its row's."""
+        old = table.read(table.PATH).get(check.name, Row(check.name, "failed"))
+        key = self.key(check, self.deadline)
         try:
-            key_after, output, seconds = self.build(claim, from_scratch) if claim.store else self.execute(claim)
+            key_after, output, seconds = self.build(check, from_scratch) if check.store else self.execute(check)
             if old.key == key == key_after and output != old.output:
                 raise Failure(f"the same inputs give {output}, but have given {old.output}")
         except Failure:
-            if not claim.has_key or key == old.key:
+            if not check.has_key or key == old.key:
                 table.write(table.PATH, replace(old, result="failed"))
             raise
         today = datetime.datetime.now(datetime.UTC).date().isoformat()
         # A proof is faster when it finds results in the caches, but the next machine may have none.
         seconds = max(math.ceil(seconds), old.seconds)
         # After an edit during the run, the date and the cost hold, but for no known key.
-        row = Row(claim.name, "ok", today, self.commit, seconds, key if key_after == key else "unknown", output)
+        row = Row(check.name, "ok", today, self.commit, seconds, key if key_after == key else "unknown", output)
         table.write(table.PATH, row)
         if key_after != key:
             raise Failure("its inputs have changed meanwhile")
 
-    def build(self, claim: Claim, from_scratch: bool) -> tuple[str, str, float]:
+    def build(self, check: Check, from_scratch: bool) -> tuple[str, str, float]:
         # An empty store would lack the compilers that a package needs.
-        if not from_scratch or claim.needs:
-            return self.store(claim).build(claim.name)
+        if not from_scratch or check.needs:
+            return self.store(check).build(check.name)
         with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as empty:
-            return replace(self.store(claim), home=Path(empty)).build(claim.name)
+            return replace(self.store(check), home=Path(empty)).build(check.name)
 
-    def execute(self, claim: Claim) -> tuple[str, str, float]:
+    def execute(self, check: Check) -> tuple[str, str, float]:
         start = time.monotonic()
-        if skips := self.tally.attempt(claim):
+        if skips := self.tally.attempt(check):
             raise Failure(f"tests are skipped: {'; '.join(skips)}")
-        return self.key(claim, self.deadline), EMPTY, time.monotonic() - start
+        return self.key(check, self.deadline), EMPTY, time.monotonic() - start
 
 
 def report(line: str) -> None:

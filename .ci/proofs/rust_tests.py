@@ -1,6 +1,6 @@
-"""Finds, compiles and runs the Rust tests of the first tier or of a claim.
+"""Finds, compiles and runs the Rust tests of the first tier or of a check.
 
-A test belongs to the claim whose command is the reason of its attribute `ignore`, and otherwise to the first tier.
+A test belongs to the check whose command is the reason of its attribute `ignore`, and otherwise to the first tier.
 """
 
 import json
@@ -14,7 +14,7 @@ from typing import Any
 
 import logs
 import process
-from claims import ROOT, Claim, Failure
+from checks import ROOT, Check, Failure
 from logs import Result
 
 # With `--workspace`, all crates keep the features of `cargo run -p cli`, so none is compiled again.
@@ -100,9 +100,9 @@ def read_modules(source: Path) -> list[str]:
     return declaration.findall(code)
 
 
-def find_suites_of(claim: Claim) -> list[Suite]:
+def find_suites_of(check: Check) -> list[Suite]:
     """Searches the sources, so that the other programs need not be compiled."""
-    search = ["git", "grep", "--untracked", "-lzF", f'"{claim.reason}"', "--", "*.rs"]
+    search = ["git", "grep", "--untracked", "-lzF", f'"{check.reason}"', "--", "*.rs"]
     found = subprocess.run(search, cwd=ROOT, stdout=subprocess.PIPE, text=True)
     if found.returncode > 1:
         raise Failure("Git cannot search the sources")
@@ -110,7 +110,7 @@ def find_suites_of(claim: Claim) -> list[Suite]:
     files = [ROOT / name for name in found.stdout.split("\0") if name]
     suites = find_suites() if files else []
     if lost := [file for file in files if not any(suite.has_file(file) for suite in suites)]:
-        raise Failure(f"{lost[0]} has tests of {claim.name}, but belongs to no suite")
+        raise Failure(f"{lost[0]} has tests of {check.name}, but belongs to no suite")
     return [suite for suite in suites if any(map(suite.has_file, files))]
 
 
@@ -155,22 +155,22 @@ def list_ignored(executable: str, prefix: str, reason: str) -> list[str]:
     return [test.name for test in reader.tests if test.reason == reason]
 
 
-def plan(claims: list[Claim], deadline: float | None) -> dict[str, list[Call]]:
-    """Compiles the tests of several claims in one step, and returns the calls of each claim."""
-    suites = {claim.name: find_suites_of(claim) for claim in claims}
+def plan(checks: list[Check], deadline: float | None) -> dict[str, list[Call]]:
+    """Compiles the tests of several checks in one step, and returns the calls of each check."""
+    suites = {check.name: find_suites_of(check) for check in checks}
     programs = compile_programs([suite for own in suites.values() for suite in own], deadline)
 
-    calls: dict[str, list[Call]] = {claim.name: [] for claim in claims}
-    for claim in claims:
-        for suite in suites[claim.name]:
+    calls: dict[str, list[Call]] = {check.name: [] for check in checks}
+    for check in checks:
+        for suite in suites[check.name]:
             program = programs[suite.program]
-            if tests := list_ignored(program.executable, suite.prefix, claim.reason):
+            if tests := list_ignored(program.executable, suite.prefix, check.reason):
                 command = [program.executable, "--ignored", "--exact", *tests]
-                calls[claim.name].append(Call(suite.name, command, program.directory))
+                calls[check.name].append(Call(suite.name, command, program.directory))
     return calls
 
 
-def run_first_tier(claims: list[Claim], env: dict[str, str]) -> list[Result]:
+def run_first_tier(checks: list[Check], env: dict[str, str]) -> list[Result]:
     """Runs the same tests as `cargo test --workspace`, but several suites at once."""
     suites = find_suites()
     if unknown := TIMED_SUITES - {suite.name for suite in suites}:
@@ -186,7 +186,7 @@ def run_first_tier(claims: list[Claim], env: dict[str, str]) -> list[Result]:
         program = programs[suite.program]
         selection = ["--exact", suite.prefix, *list_tests(program.executable, suite.prefix)] if suite.prefix else []
         result = Call(suite.name, [program.executable, *selection], program.directory).run(env, None)
-        refuse_forgotten(result, claims)
+        refuse_forgotten(result, checks)
         result.print()
         return result
 
@@ -196,11 +196,11 @@ def run_first_tier(claims: list[Claim], env: dict[str, str]) -> list[Result]:
     return [examples.result(), *results, *(run_suite(suite) for suite in suites if suite.name in TIMED_SUITES)]
 
 
-def refuse_forgotten(result: Result, claims: list[Claim]) -> None:
-    """Turns an ignored test into a failure if no claim would run it."""
-    reasons = {claim.reason for claim in claims}
+def refuse_forgotten(result: Result, checks: list[Check]) -> None:
+    """Turns an ignored test into a failure if no check would run it."""
+    reasons = {check.reason for check in checks}
     for test in result.tests:
         if test.outcome == "ignored" and test.reason not in reasons:
             test.outcome = "forgotten"
-            result.output += (f"error: `{test.name}` is ignored, but names no claim of tests/proofs.toml\n"
+            result.output += (f"error: `{test.name}` is ignored, but names no check of tests/proofs.toml\n"
                               'hint: write its command, as in #[ignore = "run `.ci/test tests/groups`"]\n')

@@ -6,7 +6,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from claims import ROOT, Failure
+from checks import ROOT, Failure
 from package_set import Store
 
 RECORD = ROOT / "packages/sources/series.json"

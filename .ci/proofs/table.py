@@ -5,7 +5,7 @@ import os
 from dataclasses import astuple, dataclass
 from pathlib import Path
 
-from claims import ROOT
+from checks import ROOT
 
 PATH = ROOT / "tests/proved.txt"
 HEADER = """\
@@ -49,7 +49,7 @@ def read(path: Path) -> dict[str, Row]:
 
 
 def reasons(path: Path) -> list[tuple[list[str], str]]:
-    """Returns patterns for claims, each with the reason why those claims are left unproved."""
+    """Returns patterns for checks, each with the reason why those checks are left unproved."""
     parts = [line.removeprefix(REASON).partition(": ") for line in _reason_lines(path)]
     return [(patterns.split(), reason) for patterns, _, reason in parts]
 

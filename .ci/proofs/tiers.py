@@ -13,14 +13,14 @@ import groups
 import process
 import table
 from attempt import Tally, provide_assize
-from claims import Claim, Claims, Failure
+from checks import Check, Checks, Failure
 
 
-def run_groups(wanted: list[Claim], claims: list[Claim], tally: Tally) -> list[str]:
+def run_groups(wanted: list[Check], checks: list[Check], tally: Tally) -> list[str]:
     """Returns the failures."""
     failures: dict[str, str] = {}
 
-    def attempt(group: Claim) -> None:
+    def attempt(group: Check) -> None:
         try:
             if missing := failures.keys() & group.needs:
                 raise Failure(f"it needs {min(missing)}")
@@ -29,7 +29,7 @@ def run_groups(wanted: list[Claim], claims: list[Claim], tally: Tally) -> list[s
             failures[group.name] = str(failure)
 
     ordered = groups.longest_first(wanted, table.read(table.PATH))
-    ordered = groups.with_needs(ordered, {claim.name: claim for claim in claims})
+    ordered = groups.with_needs(ordered, {check.name: check for check in checks})
     with tempfile.TemporaryDirectory() as work:
         provide_assize(Path(work))
         tally.prepare(ordered)
@@ -43,8 +43,8 @@ def main() -> None:
     parser.add_argument("names", nargs="*", metavar="GROUP", help="run only these groups")
     options = parser.parse_args()
     process.exit_on_signals()
-    claims = Claims().written
-    known = {claim.name: claim for claim in claims if claim.group}
+    checks = Checks().written
+    known = {check.name: check for check in checks if check.group}
     if unknown := set(options.names) - known.keys():
         parser.error(f"unknown group `{min(unknown)}`; choose from {' '.join(known)}")
 
@@ -53,12 +53,12 @@ def main() -> None:
     failures = []
     try:
         if not options.names:
-            tally.attempt_first_tier(claims)
+            tally.attempt_first_tier(checks)
     except Failure as failure:
         failures.append(str(failure))
     try:
         if wanted:
-            failures += run_groups(wanted, claims, tally)
+            failures += run_groups(wanted, checks, tally)
     except Failure as failure:
         failures.append(str(failure))
 
@@ -66,7 +66,7 @@ def main() -> None:
     if not wanted:
         print("\nleft out; `.ci/test --all` runs these groups, and `.ci/test NAME` one of them:")
         print(*(f"  {group.name:22} {group.about}" for group in known.values()), sep="\n")
-        print("\n`.ci/prove --list` has the larger claims: packages, compilers, twins, other systems and artefacts")
+        print("\n`.ci/prove --list` has the larger checks: packages, compilers, twins, other systems and artefacts")
     for skip in tally.skips:
         print(f"skipped: {skip}")
     if tally.skips and os.environ.get("CI"):

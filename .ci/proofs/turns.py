@@ -1,9 +1,9 @@
-"""Decides which claims get CI's time first. CI commits no table, so each run sees the same rows."""
+"""Decides which checks get CI's time first. CI commits no table, so each run sees the same rows."""
 
 import hashlib
 import math
 
-from claims import TWINS, Claim, git
+from checks import TWINS, Check, git
 from prover import COMMIT_DIGITS, Prover, State
 from table import Row
 
@@ -20,12 +20,12 @@ def has_code_changed(base: str) -> bool:
 
 
 def shuffled(names: list[str]) -> list[str]:
-    """Lets successive commits cover different claims."""
+    """Lets successive commits cover different checks."""
     head = git("rev-parse", "HEAD")
     return sorted(names, key=lambda name: hashlib.sha256(f"{head}{name}".encode()).digest())
 
 
-def oldest_first(groups: list[Claim], rows: dict[str, Row]) -> list[Claim]:
+def oldest_first(groups: list[Check], rows: dict[str, Row]) -> list[Check]:
     """Sorts by the number of commits since a group's last pass. Failed groups come first, and ties are shuffled."""
     ages = {commit[:COMMIT_DIGITS]: age for age, commit in enumerate(git("rev-list", "HEAD").split())}
 
@@ -39,12 +39,12 @@ def oldest_first(groups: list[Claim], rows: dict[str, Row]) -> list[Claim]:
 
 
 def failed_or_concerned(names: list[str], prover: Prover, base: str) -> list[str]:
-    """Returns the failed claims, and then those that the changes since the commit `base` may have broken."""
-    def is_concerned(claim: Claim) -> bool:
+    """Returns the failed checks, and then those that the changes since the commit `base` may have broken."""
+    def is_concerned(check: Check) -> bool:
         # The key of a package is more exact than any list of its files.
-        if (claim.store or claim.twin) and prover.states[claim.name] == State.CHANGED:
-            return has_changed(base, ["packages", TWINS] if claim.twin else ["packages"])
-        return has_changed(base, claim.paths + claim.inputs)
+        if (check.store or check.twin) and prover.states[check.name] == State.CHANGED:
+            return has_changed(base, ["packages", TWINS] if check.twin else ["packages"])
+        return has_changed(base, check.paths + check.inputs)
 
     failed = [name for name in names if prover.states[name] == State.FAILED]
-    return failed + [name for name in names if name not in failed and is_concerned(prover.claims[name])]
+    return failed + [name for name in names if name not in failed and is_concerned(prover.checks[name])]

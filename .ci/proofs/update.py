@@ -15,7 +15,7 @@ import process
 import series
 import table
 from attempt import provide_assize
-from claims import CACHE, ROOT, Claim, Claims, Failure
+from checks import CACHE, ROOT, Check, Checks, Failure
 from package_set import Store
 
 PINS = ["-f", "packages/sources/pins.jsonnet", "--root", "packages"]
@@ -28,13 +28,13 @@ HELD = {
 }
 
 
-def store(claim: Claim) -> Store:
-    return Store(CACHE / claim.store, CACHE / claim.store)
+def store(check: Check) -> Store:
+    return Store(CACHE / check.store, CACHE / check.store)
 
 
-def inputs(claim: Claim) -> str | None:
+def inputs(check: Check) -> str | None:
     try:
-        return store(claim).hash_inputs(claim.name)
+        return store(check).hash_inputs(check.name)
     except Failure:
         return None
 
@@ -74,13 +74,13 @@ def parse_options() -> argparse.Namespace:
 def main(work: Path) -> bool:
     options = parse_options()
     provide_assize(work)
-    base = store(Claim("", store="set"))
-    claims = [claim for claim in Claims().all(base.names()).values()
-              if claim.store and any(fnmatchcase(claim.name, pattern) for pattern in options.packages)]
+    base = store(Check("", store="set"))
+    checks = [check for check in Checks().all(base.names()).values()
+              if check.store and any(fnmatchcase(check.name, pattern) for pattern in options.packages)]
     # An interrupted update has moved the pins, but must still compare with the packages before it.
     unfinished = CACHE / "update.json"
     state = json.loads(unfinished.read_text()) if unfinished.exists() else {"inputs": {}, "Sources": [], "Patches": []}
-    state["inputs"] |= {claim.name: inputs(claim) for claim in claims if claim.name not in state["inputs"]}
+    state["inputs"] |= {check.name: inputs(check) for check in checks if check.name not in state["inputs"]}
     try:
         pins = [name for name in options.names if name not in LOCKS]
         if pins or not options.names:
@@ -94,13 +94,13 @@ def main(work: Path) -> bool:
 
     base.assize("build", "catalogue", "-o", str(work / "page"))
     (ROOT / "docs/catalogue.md").write_text((work / "page/catalogue.md").read_text())
-    changed = [claim for claim in claims if (now := inputs(claim)) is None or now != state["inputs"][claim.name]]
+    changed = [check for check in checks if (now := inputs(check)) is None or now != state["inputs"][check.name]]
     if changed:
-        process.run([".ci/prove", *(claim.name for claim in changed)], None, {})
+        process.run([".ci/prove", *(check.name for check in changed)], None, {})
     rows = table.read(table.PATH)
-    passed = [claim.name for claim in changed
-              if (row := rows.get(claim.name)) and (row.result, row.key) == ("ok", inputs(claim))]
-    failed = [claim.name for claim in changed if claim.name not in passed]
+    passed = [check.name for check in changed
+              if (row := rows.get(check.name)) and (row.result, row.key) == ("ok", inputs(check))]
+    failed = [check.name for check in changed if check.name not in passed]
     sections = {"Failed": failed, "Sources": state["Sources"], "Patches": state["Patches"], "Built and checked": passed}
     summary = "\n".join(f"## {title}\n\n" + "".join(f"* {line}\n" for line in dict.fromkeys(lines))
                         for title, lines in sections.items() if lines) or "All sources are current.\n"

@@ -44,8 +44,8 @@ impl Admin {
         Ok(Self { call: call.clone(), current, tips })
     }
 
-    /// Returns `true` if another branch has a version with this number or a greater one. Its machines
-    /// would ignore the version.
+    /// Returns `true` if another branch has a version with this number or a greater one. Its
+    /// machines would ignore the version.
     pub fn is_outrun(&self, version: &Document) -> bool {
         self.tips.iter().any(|tip| tip.terms().number >= version.terms().number)
     }

@@ -1,8 +1,8 @@
 //! The work that a running node does by itself.
 //!
 //! Each task has a state and a method `step`, which returns quickly if nothing has changed. The
-//! [`Daemon`] calls it again and again, on a thread of its own. The command line starts the tasks, and
-//! puts their results into words.
+//! [`Daemon`] calls it again and again, on a thread of its own. The command line starts the tasks,
+//! and puts their results into words.
 //!
 //! * `following.rs` adopts the group's versions.
 //! * `statements.rs` signs acknowledgements and heads.
@@ -31,12 +31,12 @@ use store::Store;
 use tokio::{runtime::Handle, sync::watch, task::JoinSet, time::timeout};
 
 pub use self::{
-    building::{Worked, Worker},
-    disputes::Lookout,
+    building::{BuildTask, Worked},
+    disputes::DisputeMonitor,
     following::Follower,
     reporting::{ReportTask, Reported},
-    roles::{Duties, FREE_BYTES_MIN},
-    seeding::{Keeper, Kept, owed_archives},
+    roles::{FREE_BYTES_MIN, Roles},
+    seeding::{Seeded, Seeder, owed_archives},
     statements::sign_due_statements,
 };
 use crate::machine::Machine;

@@ -12,13 +12,13 @@ pub struct Lag {
     pub attribute: String,
     /// The version in the earlier set.
     pub version: Option<String>,
-    pub hindrance: Hindrance,
+    pub blocker: Blocker,
     /// The reason why the earlier version may lack a fix, if there is one.
     pub urgency: Option<Urgency>,
 }
 
 /// The reason why a package is not accepted.
-pub enum Hindrance {
+pub enum Blocker {
     /// Too few members have signed a result. Only the full graph would show which step they lack.
     Results,
     /// A step lacks votes, or is disputed.
@@ -48,7 +48,7 @@ pub(crate) enum Decision {
 impl Lag {
     /// Returns `true` if a local build of the current version would fail too.
     pub fn is_broken(&self) -> bool {
-        matches!(self.hindrance, Hindrance::Failure(_) | Hindrance::Evaluation(_))
+        matches!(self.blocker, Blocker::Failure(_) | Blocker::Evaluation(_))
     }
 }
 

@@ -21,6 +21,8 @@ pub mod config;
 pub mod daemon;
 pub mod evidence;
 #[doc(hidden)]
+pub mod install_records;
+#[doc(hidden)]
 pub mod lag;
 pub mod machine;
 #[doc(hidden)]
@@ -42,8 +44,6 @@ pub mod substitute;
 pub mod template;
 #[doc(hidden)]
 pub mod tools;
-#[doc(hidden)]
-pub mod trails;
 pub mod watch;
 
 #[doc(inline)]

@@ -541,7 +541,7 @@ impl Rebuilder {
             Err(error) => return Err(error.into()),
         };
         // After a failure, the next check of the installed programs sets the mark.
-        let _ = crate::trails::mark_refuted(self.store(), &[*id]);
+        let _ = crate::install_records::mark_refuted(self.store(), &[*id]);
         let attested = attest::attest(self.store(), &self.key, &realisation)?;
         Ok(Rebuilt::Built { realisation, attested })
     }

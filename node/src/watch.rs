@@ -17,7 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::{audience::Audience, judgement::TrustStateError};
+use attest::{judgement::TrustStateError, read_access::ReadAccess};
 use exec::{Limits, Progress};
 use protocol::{glob::Glob, id::ActionId, key::AttesterKey, name::Name, time::Time};
 use serde::Deserialize;
@@ -401,7 +401,7 @@ impl Watch {
         let own = self.rebuilder.attester();
         // The hashes in a vote can reveal the inputs of an action that an outsider has made up.
         let is_open = self.config.accept_requests == RequestSource::Anybody
-            && Audience::read(self.rebuilder.store().home()) == Audience::Everyone;
+            && ReadAccess::read(self.rebuilder.store().home()) == ReadAccess::Everyone;
         let is_accepted = |attester: &AttesterKey| {
             *attester != own && (is_open || trust.voters().name_of(attester).is_some())
         };

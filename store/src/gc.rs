@@ -22,7 +22,7 @@ use crate::{
     failed,
     journal::{newer, recover},
     lock::{Access, FileLock},
-    stock::Stock,
+    retention::RetentionMarks,
 };
 
 /// Minimum age at which logs and temporary files are removed. Newer ones may belong to a running
@@ -148,20 +148,21 @@ impl Store {
     fn pins_in_journal(&self) -> Result<Option<BTreeMap<String, BTreeSet<NarHash>>>, DiskError> {
         let dir = &self.home.journal;
         let mut pins = BTreeMap::new();
-        let survey = recover::survey(dir, &recover::segments(dir)?, (1, 0), None, |_, payload| {
-            match Fact::from_bytes(payload) {
-                Ok(Fact::Pinned { name, nars }) => _ = pins.insert(name, nars),
-                Ok(Fact::Unpinned { name }) => _ = pins.remove(&name),
-                _ => {}
-            }
-        })?;
-        Ok((survey.facts > 0 && survey.damage(survey.end).is_empty()).then_some(pins))
+        let inventory =
+            recover::inventory(dir, &recover::segments(dir)?, (1, 0), None, |_, payload| {
+                match Fact::from_bytes(payload) {
+                    Ok(Fact::Pinned { name, nars }) => _ = pins.insert(name, nars),
+                    Ok(Fact::Unpinned { name }) => _ = pins.remove(&name),
+                    _ => {}
+                }
+            })?;
+        Ok((inventory.facts > 0 && inventory.damage(inventory.end).is_empty()).then_some(pins))
     }
 
     fn sweep(&self, options: &GcOptions, start: SystemTime) -> Result<GcReport, LookupError> {
         let mut keep = self.roots()?;
         keep.extend(&options.keep);
-        keep.extend(Stock::new(&self.home.root).spared()?);
+        keep.extend(RetentionMarks::new(&self.home.root).spared()?);
         let mut report = GcReport::default();
         let mut unwanted = Vec::new();
         let (nars, _) = self.nars_here()?;
@@ -227,7 +228,7 @@ impl Store {
             Err(e) if platform::files::is_busy(&e) => return Ok(false),
             other => other.context("remove", &path)?,
         }
-        Stock::new(&self.home.root).forget_step(hash);
+        RetentionMarks::new(&self.home.root).forget_step(hash);
         Ok(true)
     }
 

@@ -69,14 +69,14 @@ mod partial;
 #[cfg(test)]
 mod power;
 mod report;
+#[doc(hidden)]
+pub mod retention;
 pub mod roots;
 mod serve;
 #[doc(hidden)]
 pub mod shared;
 mod signed_heads;
 pub mod socket;
-#[doc(hidden)]
-pub mod stock;
 mod unpack;
 mod usage;
 mod verify;

@@ -62,7 +62,7 @@ const CONSTANTS: &str = "
     node/fetch/src/http/roots FILE_BYTES_MAX
     cli/src/commands/site/sources EDITABLE_BYTES_MAX
     cli/src/commands/site/packages EDITABLE_FILES_MAX
-    node/src/machine/group/pushing COPIED_BYTES_MAX
+    node/src/member/pushing COPIED_BYTES_MAX
     node/eval/src/vendored BYTES_MAX
     node/difference/src/limits ENTRIES_MAX
     node/difference/src/limits COMPARED_FILES_MAX

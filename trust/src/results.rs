@@ -60,7 +60,7 @@ pub struct Report {
 
 /// A member's claim to have executed every step of one package.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
+pub struct SignedResult {
     /// The page with the [`Details`]. Members who agree have the same one.
     pub details: Output,
     /// The member's attestation of the last step.
@@ -204,7 +204,7 @@ impl Report {
     }
 }
 
-impl Entry {
+impl SignedResult {
     /// Returns the entry for the page `details`, if a member has one result for each of these steps, and
     /// that is the listed one. `claims` returns the statements of the member's keys about an action.
     pub fn from_votes<E>(

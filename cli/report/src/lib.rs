@@ -17,8 +17,6 @@ pub mod compat;
 pub mod conditions;
 mod context;
 pub mod disputes;
-#[doc(hidden)]
-pub mod duties;
 pub mod exit;
 pub mod file;
 #[doc(hidden)]
@@ -45,6 +43,8 @@ pub mod rebuild;
 #[doc(hidden)]
 pub mod refusals;
 pub mod releases;
+#[doc(hidden)]
+pub mod roles;
 #[doc(hidden)]
 pub mod setups;
 #[doc(hidden)]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use node::{
     Machine,
-    attest::audience::Audience,
+    attest::read_access::ReadAccess,
     driver::{NodeEvent, Reachable},
     net::tickets,
 };
@@ -100,9 +100,9 @@ pub fn shared(machine: &Machine) -> Result<String, CliError> {
         false => format!(", new builds in {}", names.join(", ")),
     };
     let count = output::count(count, "shared build");
-    let readers = match Audience::read(machine.home()) {
-        Audience::Everyone => "",
-        Audience::Group(_) | Audience::Nobody => ", only within the private group",
+    let readers = match ReadAccess::read(machine.home()) {
+        ReadAccess::Everyone => "",
+        ReadAccess::Group(_) | ReadAccess::Nobody => ", only within the private group",
     };
     Ok(format!("{count}{later}, and downloads from other nodes{readers}; all else is private"))
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::lag::{Hindrance, Lag, Urgency};
+use node::lag::{Blocker, Lag, Urgency};
 use node::machine::{
     error::extra::ExtraError,
     notice::{BuildReason, HiddenCommand, Notice, Omission},
@@ -279,15 +279,15 @@ pub fn build_reason(reason: &BuildReason) -> String {
 }
 
 /// Says why a package comes from an earlier set.
-pub fn behind(Lag { attribute, version, hindrance, urgency }: &Lag) -> String {
+pub fn behind(Lag { attribute, version, blocker, urgency }: &Lag) -> String {
     let version = version.as_ref().map(|version| format!(" {version}")).unwrap_or_default();
-    let reason = match hindrance {
-        Hindrance::Results => "too few members have signed a result for it".into(),
-        Hindrance::Votes { step, verdict } => format!("`{step}` is {verdict}"),
-        Hindrance::Failure(members) => {
+    let reason = match blocker {
+        Blocker::Results => "too few members have signed a result for it".into(),
+        Blocker::Votes { step, verdict } => format!("`{step}` is {verdict}"),
+        Blocker::Failure(members) => {
             format!("its build has failed for {}", output::list(members))
         }
-        Hindrance::Evaluation(error) => format!("it cannot be evaluated: {error}"),
+        Blocker::Evaluation(error) => format!("it cannot be evaluated: {error}"),
     };
     let risk = match urgency {
         None => "",

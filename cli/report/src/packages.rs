@@ -1,10 +1,10 @@
 //! Describes the verdicts on whole packages.
 
+use node::install_records::{Fault, FaultKind};
 use node::machine::votes::{
     listings::Label,
     packages::{JudgedPackage, Status, Step},
 };
-use node::trails::{Fault, FaultKind};
 use protocol::name::Name;
 use trust::{policy::Dissent, resolve::OutputSource, roster::SELF, verdict::Outcome};
 

@@ -7,10 +7,10 @@ use std::process::ExitCode;
 
 use node::{
     attest::{AttestError, Attester},
+    install_records::FaultKind,
     key::{Doubt, KeyFile},
     machine::{Call, Error, votes::programs},
     sync::Depth,
-    trails::FaultKind,
 };
 use platform::files::free_space;
 use report::{

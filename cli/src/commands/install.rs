@@ -6,7 +6,7 @@ use std::{
 };
 
 use node::{
-    machine::{Error, InstallRequest, install::setbacks::Setbacks, is_release_file},
+    machine::{Error, InstallRequest, install::failures::Failures, is_release_file},
     shell::find_command,
     sync::Depth,
 };
@@ -136,15 +136,15 @@ impl Upgrade {
             return Err(Error::Interrupted.into());
         }
 
-        let mut setbacks = Setbacks::Collected([].into());
-        let plan = call.plan_partial_upgrade(&self.names, &mut setbacks)?;
+        let mut failures = Failures::Collected([].into());
+        let plan = call.plan_partial_upgrade(&self.names, &mut failures)?;
 
         let options = self.installing.approve(context, &plan)?;
-        print_switch(context, &call.install_partially(plan, &options, &mut setbacks)?)?;
+        print_switch(context, &call.install_partially(plan, &options, &mut failures)?)?;
         node::machine::group::updates::tell_waiting(&context.call())?;
 
         let mut code = ExitCode::SUCCESS;
-        for (name, error) in setbacks.into_errors() {
+        for (name, error) in failures.into_errors() {
             code = CliError::from(error)
                 .detail(format!("`{name}` stays as it is; `assize remove {name}` removes it"))
                 .complete_hint(&context.hints)

@@ -3,10 +3,10 @@
 use std::{collections::BTreeSet, fmt::Display, process::ExitCode};
 
 use node::{
+    install_records::{Fault, FaultKind},
     machine::votes::programs,
     profile::Programs,
     tools::Tools,
-    trails::{Fault, FaultKind},
 };
 use protocol::{name::Name, plain::escape_line};
 use report::{

@@ -1,10 +1,10 @@
 //! `assize node`: runs a node, shows its status and stops it.
 
+mod alert_sender;
 mod alerts;
-pub(super) mod chores;
-mod courier;
 mod start;
 mod status;
+pub(super) mod tasks;
 mod troubles;
 
 use std::{
@@ -178,7 +178,7 @@ impl Run {
             stop_on_signal(commands.clone())?;
             tokio::spawn(notify_watchdog(commands.clone()));
             self.push.iter().try_for_each(|place| super::push::Push::remember(place, context))?;
-            let chores = chores::spawn(context, &store, &log, driver.vitals());
+            let tasks = tasks::spawn(context, &store, &log, driver.vitals());
             let watches = watch.is_some();
             let monitor = Monitor::with_call(context.call(), store.clone());
             if let Some(watch) = watch {
@@ -197,7 +197,7 @@ impl Run {
             // of failing.
             drop(service);
             host::report(Service::Stopping);
-            chores.stop(SHUTDOWN_TIMEOUT).await;
+            tasks.stop(SHUTDOWN_TIMEOUT).await;
             // Wait until all requests have been answered or dropped, and the socket has been
             // removed.
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, controlled).await;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use node::{
-    attest::ties::Ties,
+    attest::group_settings::LocalGroupSettings,
     machine::{self, Call, Pushed, inspect::catalogue, votes::summaries},
     member::pushing,
     mirror::{Address, invitation::Invitation},
@@ -125,7 +125,9 @@ impl Push {
         // The node may run in another directory, so a path is made absolute. A URL is kept.
         let is_bucket = Address::is_meant(&place.to_string_lossy());
         let place = if is_bucket { place.into() } else { std::path::absolute(place)? };
-        Ok(Ties::change(context.machine.home(), |ties| ties.mirror = Some(place.clone()))?)
+        Ok(LocalGroupSettings::change(context.machine.home(), |settings| {
+            settings.mirror = Some(place.clone())
+        })?)
     }
 
     pub(super) fn write(&self, context: &Context) -> Result<Written, CliError> {

@@ -3,7 +3,7 @@
 //! ```text
 //! browser ─▶ guard.rs (host, origin, token) ─▶ dashboard.rs ─▶ views/* ─▶ page.rs, plot.rs
 //!                                                 ▲   ▲
-//!   board.rs (packages), survey.rs (all actions) ─┘   └ live.rs (the rebuilder), the node's status
+//!   board.rs (packages), inventory.rs (all actions) ─┘   └ live.rs (the rebuilder), the node's status
 //! ```
 //!
 //! The dashboard listens only on the loopback interface. It answers only requests that contain the
@@ -14,15 +14,15 @@
 
 mod board;
 mod guard;
+mod inventory;
 mod live;
 mod monitor;
 mod names;
 pub mod page;
 mod plot;
 mod results;
+mod scanner;
 mod session;
-mod survey;
-mod surveyor;
 mod views;
 
 use std::{
@@ -282,7 +282,7 @@ enum Need {
     Board,
     Packages,
     /// The verdicts on all actions.
-    Survey,
+    Inventory,
 }
 
 fn one_moment() -> Page {
@@ -300,10 +300,10 @@ impl DashboardState {
         let made = async {
             let _place = self.pages.acquire().await;
             let monitor = self.session.monitor().await?;
-            let (board, catalogue, survey) = tokio::join!(
+            let (board, catalogue, inventory) = tokio::join!(
                 monitor.board.latest(true),
                 monitor.catalogue.latest(need == Need::Packages),
-                monitor.survey.latest(need == Need::Survey),
+                monitor.inventory.latest(need == Need::Inventory),
             );
             let state = self.clone();
             let make = move || {
@@ -312,9 +312,13 @@ impl DashboardState {
                     Some(Err(error)) => return failed(error),
                     None => return one_moment().into_response(),
                 };
-                let survey = survey.as_deref().and_then(|survey| survey.as_ref().ok());
-                let view =
-                    View { store: &monitor.store, board, catalogue: catalogue.as_deref(), survey };
+                let inventory = inventory.as_deref().and_then(|inventory| inventory.as_ref().ok());
+                let view = View {
+                    store: &monitor.store,
+                    board,
+                    catalogue: catalogue.as_deref(),
+                    inventory,
+                };
                 make(&state, &monitor, &view)
                     .map_or_else(|error| failed(&error), Page::into_response)
             };
@@ -396,7 +400,7 @@ async fn list_packages(
     let need = if state.call.machine.group().is_ok_and(|group| group.is_some()) {
         Need::Packages
     } else {
-        Need::Survey
+        Need::Inventory
     };
     state
         .page(need, move |state, _, view| {
@@ -487,12 +491,12 @@ async fn download(State(state): SharedState, Path(action): Path<String>) -> Resp
 
 async fn list_attesters(State(state): SharedState) -> Response {
     state
-        .page(Need::Survey, |state, _, view| {
+        .page(Need::Inventory, |state, _, view| {
             let body = attesters::list(view, state.call.standing(view.store)?.as_ref());
             Ok(Page {
                 title: "Builders".into(),
                 section: "/attesters",
-                live: view.survey.is_none(),
+                live: view.inventory.is_none(),
                 body,
             })
         })
@@ -501,9 +505,9 @@ async fn list_attesters(State(state): SharedState) -> Response {
 
 async fn show_attester(State(state): SharedState, Path(name): Path<String>) -> Response {
     state
-        .page(Need::Survey, move |state, _, view| {
+        .page(Need::Inventory, move |state, _, view| {
             let (title, body) = attesters::show(view, &state.local_call(), &name)?;
-            Ok(Page { title, section: "/attesters", live: view.survey.is_none(), body })
+            Ok(Page { title, section: "/attesters", live: view.inventory.is_none(), body })
         })
         .await
 }
@@ -521,10 +525,15 @@ async fn show_builds(State(state): SharedState) -> Response {
 
 async fn show_policy(State(state): SharedState, query: QueryResult<policy::Wanted>) -> Response {
     state
-        .page(Need::Survey, move |state, _, view| {
-            let Some(survey) = view.survey else { return Ok(one_moment()) };
-            let body =
-                policy::policy(&state.call, view.store, view.board, survey, &parse_query(query)?)?;
+        .page(Need::Inventory, move |state, _, view| {
+            let Some(inventory) = view.inventory else { return Ok(one_moment()) };
+            let body = policy::policy(
+                &state.call,
+                view.store,
+                view.board,
+                inventory,
+                &parse_query(query)?,
+            )?;
             Ok(Page { title: "Policy".into(), section: "/policy", live: false, body })
         })
         .await

@@ -8,12 +8,12 @@
 #[doc(hidden)]
 pub mod agreement;
 #[doc(hidden)]
-pub mod audience;
-#[doc(hidden)]
-pub mod briefing;
-#[doc(hidden)]
 pub mod envelope;
+#[doc(hidden)]
+pub mod feed_checkpoint;
 pub mod group;
+#[doc(hidden)]
+pub mod group_settings;
 pub mod intoto;
 pub mod judgement;
 pub mod key;
@@ -25,10 +25,10 @@ pub mod outline;
 pub mod predicates;
 #[doc(hidden)]
 pub mod public_key;
+#[doc(hidden)]
+pub mod read_access;
 pub mod sharing;
 pub mod summary;
-#[doc(hidden)]
-pub mod ties;
 
 use std::{sync::Arc, time::Duration};
 

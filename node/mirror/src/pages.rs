@@ -4,7 +4,7 @@
 use protocol::{id::NarHash, output::Output};
 use store::Store;
 use trust::results::{
-    Entry, Report,
+    Report, SignedResult,
     page::{self, NewPages},
     table::{DEPTH_MAX, Page},
 };
@@ -46,7 +46,8 @@ impl PagePush<'_> {
         let next: Vec<Output> = match page::parse(&archive) {
             Some(Page::Pages(pages)) => pages.into_values().collect(),
             Some(Page::Entries(entries)) => {
-                let entries = entries.into_values().flat_map(serde_json::from_value::<Entry>);
+                let entries =
+                    entries.into_values().flat_map(serde_json::from_value::<SignedResult>);
                 entries.map(|entry| entry.details).collect()
             }
             None => Vec::new(),

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use attest::briefing::TAIL_ENTRIES_MAX;
+use attest::feed_checkpoint::TAIL_ENTRIES_MAX;
 use local::cache::Cache;
 use protocol::{
     evidence::{self, Evidence},

@@ -1,7 +1,7 @@
 //! Writes a long feed in *segments* of 256 entries (SPEC §25.6). A full segment never changes, so a push
 //! reads and writes only the end of the feed, even in a bucket.
 
-use attest::{briefing::TAIL_ENTRIES_MAX, outline::Outline};
+use attest::{feed_checkpoint::TAIL_ENTRIES_MAX, outline::Outline};
 use local::cache::Cache;
 use protocol::{
     evidence::{Equivocation, Evidence, MAGIC},

@@ -8,10 +8,10 @@ use std::{
 };
 
 use attest::{
-    audience::{AdmissionFile, Audience},
     group::GroupFile,
     key::Keys,
     outline::Outline,
+    read_access::{AdmissionFile, ReadAccess},
     sharing,
 };
 use local::cache::Cache;
@@ -80,10 +80,10 @@ impl Served {
     /// Returns `true` if the sender of a request with this token may read the files.
     pub fn admits(&self, token: Option<&str>) -> bool {
         let home = self.store.home();
-        let secret = match Audience::read(home) {
-            Audience::Everyone => return true,
-            Audience::Nobody => return false,
-            Audience::Group(secret) => secret,
+        let secret = match ReadAccess::read(home) {
+            ReadAccess::Everyone => return true,
+            ReadAccess::Nobody => return false,
+            ReadAccess::Group(secret) => secret,
         };
 
         // A version that this node lacks may have voided the secret.

@@ -60,9 +60,9 @@ use std::{
 };
 
 use attest::{
-    audience::Audience,
     judgement::{RosterFile, TrustStateError},
     key::{KeyFileError, Keys},
+    read_access::ReadAccess,
 };
 use libp2p::{Multiaddr, PeerId, Stream, Swarm, gossipsub::MessageId};
 use protocol::{
@@ -223,8 +223,8 @@ pub struct Driver {
     peers: Watched<PeersFile>,
     group: Group,
     group_files: [Watched<()>; 4],
-    /// The briefings, which may name successors.
-    briefings: Watched<()>,
+    /// The feed checkpoints, which may name successors.
+    checkpoints: Watched<()>,
     /// Set while the node skips long feeds.
     is_brief: Arc<AtomicBool>,
     /// Number of times that a peer has announced a later version of the group.
@@ -349,7 +349,7 @@ impl Driver {
     ) -> Result<Self, DriverError> {
         let home = store.home().to_owned();
         let unknown = UnknownFeeds::open(&store).map_err(DriverError::UnknownFeeds)?;
-        let group_files = Audience::files(&home).map(|path| Watched::new((), path));
+        let group_files = ReadAccess::files(&home).map(|path| Watched::new((), path));
         let group = Group::read(&home);
         let key = identity(&store, &unknown, config, &group)?;
         let blueprint = Blueprint::new(with_listed_ports(config, &key, &group), key);
@@ -396,7 +396,7 @@ impl Driver {
             peers: Watched::new(peers, peers_path),
             group,
             group_files,
-            briefings: Watched::new((), attest::briefing::directory(&home)),
+            checkpoints: Watched::new((), attest::feed_checkpoint::directory(&home)),
             is_brief: Arc::default(),
             announcements: 0,
             vitals: Vitals::default(),

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use crate::{
     control,
     driver::execute::Requester,
-    query::{Company, Query, Shortage},
+    query::{GroupPeers, Query, Shortage},
 };
 
 /// A running node. If it has stopped, or is of an earlier release, all answers are empty.
@@ -39,12 +39,12 @@ impl Handle {
     }
 
     /// Returns the unverified ends of the feeds that the node skips.
-    pub async fn tails(&self) -> Vec<attest::briefing::Tail> {
+    pub async fn tails(&self) -> Vec<attest::feed_checkpoint::Tail> {
         self.ask(Query::Tails).await
     }
 
-    pub async fn company(&self) -> Company {
-        self.ask(Query::Company).await
+    pub async fn group_peers(&self) -> GroupPeers {
+        self.ask(Query::GroupPeers).await
     }
 
     /// Returns those of the archives that a connected node of the group has.

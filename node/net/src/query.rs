@@ -16,7 +16,9 @@ pub(crate) enum Query {
     },
     /// Asks the peers for the ends of the feeds that the node skips.
     Tails,
-    Company,
+    /// A running node of an earlier version knows only this name.
+    #[serde(rename = "Company")]
+    GroupPeers,
     /// Asks the nodes of the group which of these archives they have.
     Holdings(BTreeSet<NarHash>),
     Shortage(NarHash),
@@ -24,7 +26,7 @@ pub(crate) enum Query {
 
 /// The peers of a node that have joined its group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Company {
+pub struct GroupPeers {
     /// Their peer ids.
     pub nodes: Vec<String>,
     /// Grows whenever a peer announces a later version of the group than the store has.

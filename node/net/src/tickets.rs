@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, net::UdpSocket, path::Path, time::Duration};
 
-use attest::{group::GroupFile, key::Keys, ties::Ties};
+use attest::{group::GroupFile, group_settings::LocalGroupSettings, key::Keys};
 use futures::StreamExt as _;
 use libp2p::{Multiaddr, PeerId};
 use protocol::{limits::TICKET_ADDRESSES_MAX, ticket::Ticket};
@@ -118,7 +118,7 @@ pub fn owners(home: &Path) -> Result<BTreeMap<String, String>, PeersError> {
 /// Returns `true` if a store knows a node of its group: from the document, its link or its peers.
 pub fn knows_nodes(home: &Path, document: &Document) -> bool {
     !document.terms().peers.is_empty()
-        || !Ties::read(home).unwrap_or_default().nodes.is_empty()
+        || !LocalGroupSettings::read(home).unwrap_or_default().nodes.is_empty()
         || book::read(home).values().any(|entry| entry.group == Some(document.first()))
 }
 

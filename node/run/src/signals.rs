@@ -319,8 +319,9 @@ impl Signals {
         URGENT.iter().any(|signal| self.pending.load(SeqCst) >> signal & 1 != 0)
     }
 
-    /// Waits until the program can see the signals that were sent to this process. They pass through
-    /// another thread, so the death of a child could overtake the Ctrl-C that has caused it.
+    /// Waits until the program can see the signals that were sent to this process. They pass
+    /// through another thread, so the death of a child could overtake the Ctrl-C that has caused
+    /// it.
     pub(crate) fn catch_up(&self) {
         while self.watcher.get().is_some() && host::is_underway() && !self.is_asked_to_end() {
             thread::yield_now();

@@ -38,19 +38,19 @@ pub(super) fn make(call: &Call, tree: &Tree, attributes: &[String]) -> Result<Ca
     let count = built(&offers).count() as u64;
     let entries = offers.into_iter().map(|(name, offer)| (name, Some(json!(offer))));
 
-    let shelf = call.offline().client()?.pages(&call.machine.store()?);
+    let page_store = call.offline().client()?.pages(&call.machine.store()?);
     let mut new = NewPages::default();
     let mut writer =
-        Writer { load: &|pages| shelf.load(pages), page_entries: PAGE_ENTRIES, new: &mut new };
+        Writer { load: &|pages| page_store.load(pages), page_entries: PAGE_ENTRIES, new: &mut new };
     let first = writer.update(None, entries.collect())?;
-    shelf.keep(&new)?;
+    page_store.keep(&new)?;
     // This puts the pages into the cache.
-    shelf.catalogue(first)?;
+    page_store.catalogue(first)?;
     Ok(Catalogue { nar: first.nar, size: first.size, count })
 }
 
-/// Fails if a catalogue grants a program some access that its set does not declare. An admin reviews
-/// the set's sources, but another one may have made the catalogue.
+/// Fails if a catalogue grants a program some access that its set does not declare. An admin
+/// reviews the set's sources, but another one may have made the catalogue.
 pub(super) fn check(call: &Call, set: &PackageSet) -> Result<()> {
     let Some(signed) = call.offers(set)? else { return Ok(()) };
     let attributes = Vec::from_iter(built(&signed).cloned());

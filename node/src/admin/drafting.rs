@@ -6,7 +6,7 @@ mod sets;
 
 use std::time::Duration;
 
-use attest::{audience::Audience, key::KeyFileError};
+use attest::{key::KeyFileError, read_access::ReadAccess};
 use mirror::Address;
 use protocol::{key::AttesterKey, name::Name, secret::Secret, ticket::Ticket};
 use serde_json::{Value, json};
@@ -192,7 +192,7 @@ fn seal(
     }
 
     let mut secret = current.and_then(Document::secret);
-    let is_private = Audience::read(machine.home()) != Audience::Everyone;
+    let is_private = ReadAccess::read(machine.home()) != ReadAccess::Everyone;
     // A group that only the logins of its mirrors protect needs a secret once the last mirror
     // is removed.
     let loses_login = is_private && secret.is_none() && terms.mirrors.is_empty();

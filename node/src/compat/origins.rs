@@ -1,5 +1,5 @@
-//! Released methods and stored selections name a package's origin by a directory: an empty path means
-//! a release, and a path in the cache a set. Only this module translates such paths.
+//! Released methods and stored selections name a package's origin by a directory: an empty path
+//! means a release, and a path in the cache a set. Only this module translates such paths.
 
 use std::{
     path::{Path, PathBuf},

@@ -17,7 +17,7 @@ use trust::{
 
 use super::{
     retry::Retry,
-    roles::{Duties, FREE_BYTES_MIN},
+    roles::{FREE_BYTES_MIN, Roles},
 };
 use crate::{
     machine::{Call, Error, Reach, Result},
@@ -33,7 +33,7 @@ use crate::{
 const REVIEW_INTERVAL: Duration = Duration::from_hours(24);
 
 #[derive(Default)]
-pub struct Worker {
+pub struct BuildTask {
     round: Option<Round>,
     schedule: Option<Schedule>,
 }
@@ -62,7 +62,7 @@ pub struct Worked {
     pub left: usize,
 }
 
-impl Worker {
+impl BuildTask {
     /// Returns the packages that this member has yet to build.
     pub fn unfinished(&self) -> BTreeSet<&str> {
         let jobs =
@@ -86,7 +86,7 @@ impl Worker {
         {
             return Ok(None);
         }
-        let Some(Duties { group, member: Some(member), builds: true, .. }) = Duties::read(call)?
+        let Some(Roles { group, member: Some(member), builds: true, .. }) = Roles::read(call)?
         else {
             return Ok(None);
         };

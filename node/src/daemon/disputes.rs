@@ -21,7 +21,7 @@ use trust::{
 use crate::machine::{Call, Result};
 
 #[derive(Default)]
-pub struct Lookout {
+pub struct DisputeMonitor {
     /// The current disagreements. Unknown keys do not count, because anyone can create them.
     pub disputes: BTreeMap<ActionId, Dispute>,
     revision: Option<[u8; 32]>,
@@ -40,8 +40,8 @@ struct Progress {
     disputes: BTreeSet<ActionId>,
 }
 
-impl Lookout {
-    /// Updates [`Lookout::disputes`]. Returns the voters, unless nothing can have changed.
+impl DisputeMonitor {
+    /// Updates [`DisputeMonitor::disputes`]. Returns the voters, unless nothing can have changed.
     pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<TrustState>> {
         let revision = store.revision()?;
         let roster = call.attesters()?;
@@ -60,7 +60,7 @@ impl Lookout {
 
         // Saved progress spares a restarted node from reading all votes again. If the cache entry
         // is missing or damaged, the search starts over.
-        let cursor = format!("lookout {:?}", store.home());
+        let cursor = format!("dispute monitor {:?}", store.home());
         let cache = call.machine.cache();
         let saved = cache.get(cursor.as_bytes());
         let mut progress: Progress =

@@ -29,7 +29,7 @@ pub struct Follower {
 impl Follower {
     pub fn step(&mut self, call: &Call) -> Result<()> {
         let Some(before) = call.machine.group()? else { return Ok(()) };
-        let announcements = call.block_on(call.machine.peers.handle().company())?.announcements;
+        let announcements = call.block_on(call.machine.peers.handle().group_peers())?.announcements;
         let is_announced = announcements != self.announcements;
         let pause = if !is_announced {
             MIRROR_INTERVAL

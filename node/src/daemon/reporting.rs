@@ -50,7 +50,7 @@ pub struct Reported {
 
 impl ReportTask {
     /// Returns `None` if nothing has changed. The caller must increase `news` whenever the node's
-    /// keeper has downloaded pages.
+    /// seeder has downloaded pages.
     pub fn step(&mut self, call: &Call, store: &Arc<Store>, news: u64) -> Result<Option<Reported>> {
         let machine = &call.machine;
         let own = machine.keys().attesters()?;
@@ -60,7 +60,7 @@ impl ReportTask {
             if self.last.take().is_none() {
                 return Ok(None);
             }
-            // The duty has just ended. One empty result clears the earlier findings.
+            // The task has just ended. One empty result clears the earlier findings.
             return Ok(Some(Reported { false_entries: Vec::new(), has_more: false }));
         };
 

@@ -19,8 +19,8 @@ pub const FREE_BYTES_MIN: u64 = 1 << 30;
 /// The size up to which a node downloads for others unless its owner has stated one.
 const SEED_BYTES_DEFAULT: u64 = 10 << 30;
 
-/// The duties of a store's node in its group.
-pub struct Duties {
+/// The roles of a store's node in its group.
+pub struct Roles {
     pub group: Document,
     /// This machine's name, if it is a member.
     pub member: Option<Name>,
@@ -34,7 +34,7 @@ pub struct Duties {
     pub mirror: Option<PathBuf>,
 }
 
-impl Duties {
+impl Roles {
     /// Returns `true` if the store keeps the sources of all sets. A former seed node does so until
     /// its owner sets the size to 0.
     pub(super) fn keeps_history(&self, store: &Store) -> Result<bool> {

@@ -22,12 +22,12 @@ use trust::group::Document;
 use self::room::Room;
 use super::{
     retry::Retry,
-    roles::{Duties, FREE_BYTES_MIN},
+    roles::{FREE_BYTES_MIN, Roles},
 };
 use crate::{
     machine::{Call, Result},
     member::{
-        inventory::{self, Haste, Survey},
+        inventory::{self, Inventory, ScanLimits},
         upkeep::{self, Age, Limits, Package, Plan, Set, Stored},
     },
 };
@@ -57,8 +57,8 @@ const HOLD_UP_MAX: Duration = Duration::from_mins(1);
 const BLOCKED_MAX: Duration = Duration::from_hours(2);
 
 #[derive(Default)]
-pub struct Keeper {
-    survey: Survey,
+pub struct Seeder {
+    inventory: Inventory,
     /// The archives that users need.
     needed: BTreeSet<NarHash>,
     /// The pages of catalogues and reports. Without them, users can still install, but must
@@ -93,7 +93,7 @@ struct Circumstances {
 
 /// The result of one step.
 #[derive(Default)]
-pub struct Kept {
+pub struct Seeded {
     pub downloaded: usize,
     pub evicted: usize,
     pub lacks_room: bool,
@@ -107,23 +107,22 @@ pub struct Kept {
     pub has_more: bool,
 }
 
-impl Keeper {
+impl Seeder {
     /// Returns `None` if nothing was decided. `store` must be that of the running node.
-    pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Kept>> {
-        let Some(duties) =
-            Duties::read(call)?.filter(|duties| duties.seeds || duties.member.is_some())
+    pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Seeded>> {
+        let Some(roles) = Roles::read(call)?.filter(|roles| roles.seeds || roles.member.is_some())
         else {
             *self = Self::default();
-            return Ok(Some(Kept::default()));
+            return Ok(Some(Seeded::default()));
         };
 
-        let now = self.circumstances(call, store, &duties)?;
+        let now = self.circumstances(call, store, &roles)?;
         if let Some(LastStep { circumstances: then, next_due }) = &self.last {
             if *then == now && Instant::now() < *next_due {
                 return Ok(None);
             }
             if then.version != now.version {
-                self.survey = Survey::default();
+                self.inventory = Inventory::default();
             }
             if then.version != now.version || !now.nodes.is_subset(&then.nodes) {
                 self.failed
@@ -131,21 +130,21 @@ impl Keeper {
             }
         }
 
-        let haste = Haste {
+        let scan_limits = ScanLimits {
             end: Instant::now() + EVALUATION_TIME_MAX,
             failed: self.failed.keys().copied().collect(),
         };
-        let sets = self.survey.take(call, store, &duties.group, Some(haste))?;
+        let sets = self.inventory.take(call, store, &roles.group, Some(scan_limits))?;
         self.pages = sets.iter().flat_map(|set| &set.pages).map(|page| page.nar).collect();
         self.needed = upkeep::for_users(&sets).iter().map(|archive| archive.nar).collect();
         self.failed.retain(|nar, _| !store.contains(nar));
 
-        let has_marked = try_mark_old_set(call, store, &duties.group);
-        let stored = inventory::stored(store, &duties.group)?;
+        let has_marked = try_mark_old_set(call, store, &roles.group);
+        let stored = inventory::stored(store, &roles.group)?;
         let postponed =
             self.failed.iter().filter(|(_, retry)| !retry.is_due()).map(|(nar, _)| *nar);
         let mut plan =
-            upkeep::plan(&sets, &stored, &postponed.collect(), limits(store, &duties, &stored));
+            upkeep::plan(&sets, &stored, &postponed.collect(), limits(store, &roles, &stored));
 
         // Until all old sets are marked, their archives look like the owner's, and displace newer
         // ones.
@@ -157,33 +156,33 @@ impl Keeper {
         let batch = &plan.download[..plan.download.len().min(DOWNLOADS_MAX)];
         let downloaded = self.download(call, store, batch)?;
 
-        if duties.seeds {
+        if roles.seeds {
             offer(call, store, &sets)?;
         }
-        inventory::release_old_sets(store, &sets, duties.keeps_history(store)?)?;
+        inventory::release_old_sets(store, &sets, roles.keeps_history(store)?)?;
 
-        let is_overdue = now.is_overdue && !self.survey.is_partial;
+        let is_overdue = now.is_overdue && !self.inventory.is_partial;
         let overdue = sets[0].packages.iter().filter(|package| is_overdue && !package.is_accepted);
-        let kept = Kept {
+        let seeded = Seeded {
             downloaded,
             evicted: plan.evict.len(),
-            lacks_room: plan.lacks_room && duties.seeds,
+            lacks_room: plan.lacks_room && roles.seeds,
             is_blocked: self.blocked_since.is_some_and(|since| since.elapsed() > BLOCKED_MAX),
             unavailable: self.failed.keys().filter(|nar| self.needed.contains(nar)).count(),
-            has_more: self.survey.has_more,
+            has_more: self.inventory.has_more,
             overdue: overdue.map(|package| package.attribute.clone()).collect(),
         };
 
         // A download can reveal further needs.
         let is_done = batch.is_empty()
             && !has_marked
-            && !self.survey.has_more
+            && !self.inventory.has_more
             && self.blocked_since.is_none();
         let review = Instant::now() + if is_done { REVIEW_INTERVAL } else { Duration::ZERO };
         let retries = self.failed.values().filter(|retry| !retry.is_due()).map(|retry| retry.at);
         self.last =
             Some(LastStep { circumstances: now, next_due: retries.fold(review, Instant::min) });
-        Ok(Some(kept))
+        Ok(Some(seeded))
     }
 
     /// Evicts archives. If the store is in use, postpones the evictions, and the downloads that
@@ -210,14 +209,14 @@ impl Keeper {
         Ok(())
     }
 
-    fn circumstances(&self, call: &Call, store: &Store, duties: &Duties) -> Result<Circumstances> {
-        let current = duties.group.packages(attest::now());
+    fn circumstances(&self, call: &Call, store: &Store, roles: &Roles) -> Result<Circumstances> {
+        let current = roles.group.packages(attest::now());
         Ok(Circumstances {
-            version: duties.group.id(),
+            version: roles.group.id(),
             current_set: current.nar,
             is_overdue: attest::now().saturating_sub(current.from) > OVERDUE_AFTER.as_secs(),
             revision: store.revision()?,
-            seed_bytes: duties.seeds.then_some(duties.seed_bytes),
+            seed_bytes: roles.seeds.then_some(roles.seed_bytes),
             is_disk_short: free_space(store.home()).is_some_and(|free| free < FREE_BYTES_MIN),
             present: self
                 .needed
@@ -225,7 +224,9 @@ impl Keeper {
                 .chain(&self.pages)
                 .filter(|nar| store.contains(nar))
                 .count(),
-            nodes: BTreeSet::from_iter(call.block_on(call.machine.peers.handle().company())?.nodes),
+            nodes: BTreeSet::from_iter(
+                call.block_on(call.machine.peers.handle().group_peers())?.nodes,
+            ),
         })
     }
 
@@ -261,16 +262,16 @@ impl Keeper {
 /// not do on a full disk, or directly after an upgrade from a version of Assize that wrote no
 /// marks.
 pub fn owed_archives(call: &Call, store: &Arc<Store>) -> Result<BTreeSet<NarHash>> {
-    let Some(duties) = Duties::read(call)? else { return Ok(BTreeSet::new()) };
+    let Some(roles) = Roles::read(call)? else { return Ok(BTreeSet::new()) };
     let call = call.within_store();
-    let is_seed = duties.keeps_history(store)?;
+    let is_seed = roles.keeps_history(store)?;
     let mut sets = Vec::new();
-    if is_seed || duties.member.is_some() {
-        sets = Survey::default().take(&call, store, &duties.group, None)?;
+    if is_seed || roles.member.is_some() {
+        sets = Inventory::default().take(&call, store, &roles.group, None)?;
     }
 
     // A collection must also work while the disk has no room for marks.
-    while is_seed && try_mark_old_set(&call, store, &duties.group) {}
+    while is_seed && try_mark_old_set(&call, store, &roles.group) {}
     if let Err(error) = inventory::release_old_sets(store, &sets, is_seed) {
         warn!(%error, "cannot update the marks of old sets");
     }
@@ -302,13 +303,13 @@ fn offer(call: &Call, store: &Store, sets: &[Set]) -> Result<()> {
     call.machine.offer_archives(store, archives.map(|archive| archive.nar))
 }
 
-fn limits(store: &Store, duties: &Duties, stored: &[Stored]) -> Limits {
+fn limits(store: &Store, roles: &Roles, stored: &[Stored]) -> Limits {
     room::limits(Room {
         used: stored.iter().map(|entry| entry.archive.size).sum(),
         free: free_space(store.home()),
-        seeds: duties.seeds,
-        seed_bytes: duties.seed_bytes,
-        is_size_stated: duties.is_size_stated,
+        seeds: roles.seeds,
+        seed_bytes: roles.seed_bytes,
+        is_size_stated: roles.is_size_stated,
     })
 }
 

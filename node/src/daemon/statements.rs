@@ -18,8 +18,8 @@ pub fn sign_due_statements(call: &Call, store: &Arc<Store>) -> Result<()> {
         return Ok(());
     }
 
-    // A mirror may know entries of this key that the store has lost. Another task reports the failure
-    // to ask.
+    // A mirror may know entries of this key that the store has lost. Another task reports the
+    // failure to ask.
     if let Err(error) = call.refresh_unless_recent(store, Depth::WholeFeeds) {
         debug!(%error, "cannot refresh the group before signing");
     }

@@ -3,7 +3,7 @@
 mod candidates;
 mod command_names;
 pub mod consent;
-mod entries;
+pub mod failures;
 mod installing;
 pub mod outdated_pins;
 pub mod pin_changes;
@@ -11,5 +11,5 @@ pub mod pinning;
 pub(crate) mod planning;
 pub(crate) mod programs;
 pub(crate) mod saved_bills;
-pub mod setbacks;
+mod signed_results;
 pub(crate) mod tool_sets;

@@ -11,7 +11,9 @@ use protocol::{id::ActionId, key::AttesterKey, name::Name};
 use trust::verdict::Verdict;
 
 use super::Error;
-use crate::{lag::Lag, realise::RealiseError, set_updates::SetUpdate, setup::Setup, trails::Fault};
+use crate::{
+    install_records::Fault, lag::Lag, realise::RealiseError, set_updates::SetUpdate, setup::Setup,
+};
 
 /// Something that the user should know, and that does not make an operation fail. All texts may
 /// come from other people.

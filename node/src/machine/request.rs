@@ -156,7 +156,7 @@ impl Call {
     }
 
     /// Returns a silent call that judges by the group's policy, and builds nothing.
-    pub(crate) fn onlooker(&self, group: &Document) -> Self {
+    pub(crate) fn read_only_view(&self, group: &Document) -> Self {
         self.unattended().without_builds().with(|request| {
             request.policy = Some(group.terms().policy.clone());
             request.is_for_others = true;

@@ -19,7 +19,7 @@ use trust::{
 
 use super::{
     Member,
-    inventory::{self, Examiner, PackageKey},
+    inventory::{self, PackageKey, Scanner},
     tables::{Finding, Tables},
     upkeep::{self, Age, Limits, Package, Set},
 };
@@ -118,7 +118,7 @@ impl Agenda {
     /// each lost output of a replaced set that users still get.
     pub(crate) fn take_finished(&mut self, member: &Member) -> Result<Finished> {
         let Member { call, store, group, .. } = member;
-        let examiner = Examiner::new(call, store, group)?;
+        let scanner = Scanner::new(call, store, group)?;
         let mut tables = Tables::new(call, store, group, Default::default())?;
 
         let mut sets = Vec::new();
@@ -131,7 +131,7 @@ impl Agenda {
             let mut packages = Vec::new();
             for job in jobs {
                 packages.push(match tables.own_package(&job.set, &job.attribute)? {
-                    Finding::Known(package) => examiner.take_stock(&job.set, package),
+                    Finding::Known(package) => scanner.mark_archives(&job.set, package),
                     // A package without an entry may have been built as a part of another. Finding
                     // out takes an evaluation, which is done only if the user has named it.
                     Finding::Absent if self.is_whole => {
@@ -139,7 +139,7 @@ impl Agenda {
                     }
                     Finding::Absent | Finding::Open => {
                         evaluated.insert(job.key());
-                        examiner.examine(&job.set, &job.attribute)?.package
+                        scanner.scan(&job.set, &job.attribute)?.package
                     }
                 });
             }
@@ -147,7 +147,7 @@ impl Agenda {
         }
 
         if self.is_whole && !sets.is_empty() {
-            sets.extend(inventory::past_sets(&examiner, &sets[0])?);
+            sets.extend(inventory::past_sets(&scanner, &sets[0])?);
         }
 
         let stored = inventory::stored(store, group)?;
@@ -202,8 +202,8 @@ impl Agenda {
             return Ok(Some(Turn { index, duty: Duty::Share }));
         }
 
-        let onlooker = member.call.onlooker(&member.group);
-        let trust = onlooker.judgement(&member.store, None)?;
+        let read_only_view = member.call.read_only_view(&member.group);
+        let trust = read_only_view.judgement(&member.store, None)?;
 
         // Counting votes needs an evaluation, so only the jobs that might be next are counted
         // again.
@@ -214,7 +214,7 @@ impl Agenda {
                 return Ok(Some(Turn { index, duty: self.urgency(job, &trust).duty }));
             }
 
-            self.jobs[index].tally = match job.resolve(&onlooker, &trust) {
+            self.jobs[index].tally = match job.resolve(&read_only_view, &trust) {
                 Ok(resolution) => tally(&resolution),
                 // The evaluation may need a build first. If the package is broken, the member's own
                 // build reports that.
@@ -299,10 +299,10 @@ impl Job {
         Ok(false)
     }
 
-    fn resolve(&self, onlooker: &Call, trust: &TrustState) -> Result<Resolution> {
+    fn resolve(&self, read_only_view: &Call, trust: &TrustState) -> Result<Resolution> {
         let evaluation =
-            onlooker.evaluate_in(&self.origin(), Some(&self.attribute), Mode::Build)?;
-        onlooker.machine.resolve(trust, &evaluation)
+            read_only_view.evaluate_in(&self.origin(), Some(&self.attribute), Mode::Build)?;
+        read_only_view.machine.resolve(trust, &evaluation)
     }
 }
 

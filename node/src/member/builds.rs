@@ -14,7 +14,7 @@ use protocol::{
     id::{NarHash, bare},
     name::Name,
 };
-use store::{GetError, LookupError, Store, stock::Stock};
+use store::{GetError, LookupError, Store, retention::RetentionMarks};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 use trust::{
@@ -26,7 +26,7 @@ use super::{
     Member,
     agenda::{Agenda, Job},
     disk_space::Space,
-    inventory::Examiner,
+    inventory::Scanner,
     reports::{Reporter, notes, signing},
 };
 use crate::machine::{
@@ -138,8 +138,8 @@ pub fn build(call: &Call, work: &GroupWork<'_>) -> Result<GroupBuild> {
     Ok(result)
 }
 
-/// Fails if no source has answered. A job with a key file learns its earlier votes from the mirrors,
-/// so it would build everything again.
+/// Fails if no source has answered. A job with a key file learns its earlier votes from the
+/// mirrors, so it would build everything again.
 fn check_reached(call: &Call, store: &Arc<Store>) -> Result<()> {
     if call.insist(store, call.request.depth)?
         && let Some(last) = call.request.sync_state.last().filter(|last| last.is_cut_off())
@@ -153,8 +153,8 @@ fn check_reached(call: &Call, store: &Arc<Store>) -> Result<()> {
 impl Member {
     /// Marks the archives that a build has left, and returns its outputs and sources among them.
     pub(crate) fn mark_archives(&self, job: &Job) -> Result<Vec<NarHash>> {
-        let examiner = Examiner::new(&self.call, &self.store, &self.group)?;
-        let package = examiner.examine(&job.set, &job.attribute)?.package;
+        let scanner = Scanner::new(&self.call, &self.store, &self.group)?;
+        let package = scanner.scan(&job.set, &job.attribute)?.package;
         let nars = package.archives().map(|archive| archive.nar);
         Ok(nars.filter(|nar| self.store.contains(nar)).collect())
     }
@@ -181,7 +181,9 @@ impl Member {
         let mut present = self.call.machine.offered()?;
         for set in BTreeSet::from_iter(jobs.iter().map(|job| job.set.nar)) {
             present.extend(
-                Stock::new(self.store.home()).list(&bare(&set)).map_err(LookupError::from)?,
+                RetentionMarks::new(self.store.home())
+                    .list(&bare(&set))
+                    .map_err(LookupError::from)?,
             );
         }
         present.retain(|nar| self.store.check_nar(nar).is_ok());

@@ -18,10 +18,10 @@ use store::Store;
 use sync::RECENT_SETS;
 use trust::group::{Document, PackageSet, catalogue::Offer};
 
-use self::scanner::Examined;
+use self::scanner::Scanned;
 pub(crate) use self::{
     marks::{has_seeded, mark_old_set, release_old_sets, stored},
-    scanner::Examiner,
+    scanner::Scanner,
 };
 use super::{
     tables::{Finding, Memory, Tables},
@@ -32,10 +32,10 @@ use crate::{
     machine::{Call, Result, results::catalogues},
 };
 
-/// Maximum age of the examination of a package in the current or the waiting set.
+/// Maximum age of the scan of a package in the current or the waiting set.
 const LIVE_LIFETIME: Duration = Duration::from_hours(1);
 
-/// Maximum age of the examination of a package in a replaced set.
+/// Maximum age of the scan of a package in a replaced set.
 const PAST_LIFETIME: Duration = Duration::from_hours(24);
 
 /// An attribute of one set.
@@ -45,33 +45,33 @@ pub(crate) struct PackageKey {
     pub(crate) attribute: String,
 }
 
-/// The results of the last survey, which the next one reuses as long as they are current.
+/// The results of the last inventory, which the next one reuses as long as they are current.
 #[derive(Default)]
-pub(crate) struct Survey {
-    examined: BTreeMap<PackageKey, Examined>,
+pub(crate) struct Inventory {
+    scanned: BTreeMap<PackageKey, Scanned>,
     tables: Memory,
     /// `true` if some packages were not evaluated, for lack of time or because pages are on their
     /// way.
     pub(crate) is_partial: bool,
-    /// `true` if the time ran out, so that another survey can make progress at once.
+    /// `true` if the time ran out, so that another inventory can make progress at once.
     pub(crate) has_more: bool,
 }
 
-/// The limits of a survey by a running node, which can leave packages to its next survey.
-pub(crate) struct Haste {
+/// The limits of an inventory by a running node, which can leave packages to its next inventory.
+pub(crate) struct ScanLimits {
     /// The time after which no further package is evaluated, if its set has tables.
     pub(crate) end: Instant,
     /// The archives whose download has failed. Any other missing page is expected soon.
     pub(crate) failed: BTreeSet<NarHash>,
 }
 
-/// One survey in progress.
-struct Surveyor<'s> {
-    examiner: &'s Examiner<'s>,
+/// One inventory in progress.
+struct Walk<'s> {
+    scanner: &'s Scanner<'s>,
     tables: Tables,
-    haste: Option<Haste>,
-    earlier: BTreeMap<PackageKey, Examined>,
-    survey: Survey,
+    limits: Option<ScanLimits>,
+    earlier: BTreeMap<PackageKey, Scanned>,
+    inventory: Inventory,
 }
 
 /// Returns the current set, and the waiting one if there is one.
@@ -81,46 +81,56 @@ pub(crate) fn live_sets(group: &Document) -> impl Iterator<Item = &PackageSet> {
 }
 
 /// Returns the replaced sets, with the packages that users may get instead of those in `current`.
-pub(crate) fn past_sets(examiner: &Examiner<'_>, current: &Set) -> Result<Vec<Set>> {
-    Surveyor::new(examiner, Survey::default(), None)?.add_past(current, 0)
+pub(crate) fn past_sets(scanner: &Scanner<'_>, current: &Set) -> Result<Vec<Set>> {
+    Walk::new(scanner, Inventory::default(), None)?.add_past(current, 0)
 }
 
-impl Survey {
+impl Inventory {
     /// Returns all sets of the group, with the current one first.
     pub(crate) fn take(
         &mut self,
         call: &Call,
         store: &Arc<Store>,
         group: &Document,
-        haste: Option<Haste>,
+        limits: Option<ScanLimits>,
     ) -> Result<Vec<Set>> {
-        let examiner = Examiner::new(call, store, group)?;
-        let mut surveyor = Surveyor::new(&examiner, std::mem::take(self), haste)?;
+        let scanner = Scanner::new(call, store, group)?;
+        let mut walk = Walk::new(&scanner, std::mem::take(self), limits)?;
 
         let mut sets = Vec::new();
         for (set, age) in live_sets(group).zip([Age::Current, Age::Waiting]) {
-            sets.push(surveyor.add(set, age)?);
+            sets.push(walk.add(set, age)?);
         }
-        sets.extend(surveyor.add_past(&sets[0], RECENT_SETS)?);
-        sets[0].pages.extend(surveyor.tables.report_pages());
+        sets.extend(walk.add_past(&sets[0], RECENT_SETS)?);
+        sets[0].pages.extend(walk.tables.report_pages());
 
-        *self = Self { tables: surveyor.tables.memory, ..surveyor.survey };
+        *self = Self { tables: walk.tables.memory, ..walk.inventory };
         Ok(sets)
     }
 }
 
-impl<'s> Surveyor<'s> {
-    fn new(examiner: &'s Examiner<'s>, earlier: Survey, haste: Option<Haste>) -> Result<Self> {
+impl<'s> Walk<'s> {
+    fn new(
+        scanner: &'s Scanner<'s>,
+        earlier: Inventory,
+        limits: Option<ScanLimits>,
+    ) -> Result<Self> {
         let tables =
-            Tables::new(&examiner.onlooker, examiner.store, &examiner.group, earlier.tables)?;
-        Ok(Self { examiner, tables, haste, earlier: earlier.examined, survey: Survey::default() })
+            Tables::new(&scanner.read_only_view, scanner.store, &scanner.group, earlier.tables)?;
+        Ok(Self {
+            scanner,
+            tables,
+            limits,
+            earlier: earlier.scanned,
+            inventory: Inventory::default(),
+        })
     }
 
     /// Returns the replaced sets, newest first. Beyond the `recent` first ones, only the packages
-    /// that no later set has accepted are examined.
+    /// that no later set has accepted are scanned.
     fn add_past(&mut self, current: &Set, recent: usize) -> Result<Vec<Set>> {
-        let group = &self.examiner.group;
-        let mut past = self.examiner.onlooker.offline_client().known_sets()?;
+        let group = &self.scanner.group;
+        let mut past = self.scanner.read_only_view.offline_client().known_sets()?;
         past.retain(|set| live_sets(group).all(|live| live.nar != set.nar));
 
         let mut unaccepted = BTreeSet::from_iter(self.attributes(group.packages(attest::now())));
@@ -162,23 +172,23 @@ impl<'s> Surveyor<'s> {
         }
     }
 
-    /// Examines the packages of one set, unless the last survey has a current result for them.
+    /// Scans the packages of one set, unless the last inventory has a current result for them.
     fn add(&mut self, set: &PackageSet, age: Age) -> Result<Set> {
-        let trust = &self.examiner.trust;
+        let trust = &self.scanner.trust;
         let catalogue = set.catalogue().map(|first| self.tables.catalogue(first.page()));
         let mut pages = Vec::new();
         if let Some(catalogue) = &catalogue {
-            self.examiner.mark_catalogue(set, &catalogue.pages);
+            self.scanner.mark_catalogue(set, &catalogue.pages);
             pages.extend(&catalogue.pages);
             pages.extend(self.tables.pages(&set.nar, &catalogue.entries));
         }
 
         // Once the missing pages have arrived, the tables will make most evaluations unnecessary.
         let awaits_pages = catalogue.is_some() && self.expects_download(&pages);
-        self.survey.is_partial |= awaits_pages;
+        self.inventory.is_partial |= awaits_pages;
 
         let attributes = self.attributes(set);
-        if attributes.is_empty() || !self.examiner.has_set(set) {
+        if attributes.is_empty() || !self.scanner.has_set(set) {
             return Ok(Set { archive: set.archive(), age, packages: Vec::new(), pages });
         }
 
@@ -187,51 +197,51 @@ impl<'s> Surveyor<'s> {
         for attribute in attributes {
             let key = PackageKey { set: set.nar, attribute: attribute.clone() };
             let known = self.earlier.remove(&key).filter(|known| known.is_current(trust, lifetime));
-            let examined = match (known, &catalogue) {
+            let scanned = match (known, &catalogue) {
                 (Some(known), _) => known,
-                (None, Some(catalogue)) => self.examine_by_tables(
+                (None, Some(catalogue)) => self.scan_by_tables(
                     set,
                     &attribute,
                     &catalogue.entries[&attribute],
                     awaits_pages,
                 )?,
-                (None, None) => self.examiner.examine(set, &attribute)?,
+                (None, None) => self.scanner.scan(set, &attribute)?,
             };
 
-            packages.push(Package { attribute, ..examined.package.clone() });
-            self.survey.examined.insert(key, examined);
+            packages.push(Package { attribute, ..scanned.package.clone() });
+            self.inventory.scanned.insert(key, scanned);
         }
         Ok(Set { archive: set.archive(), age, packages, pages })
     }
 
     /// Returns `true` if the node is about to download one of `pages`, or a page of a report.
     fn expects_download(&self, pages: &[Output]) -> bool {
-        let Some(haste) = &self.haste else { return false };
-        let store = self.examiner.store;
+        let Some(limits) = &self.limits else { return false };
+        let store = self.scanner.store;
 
         let mut wanted = pages.iter().copied().chain(self.tables.report_pages());
-        wanted.any(|page| !store.contains(&page.nar) && !haste.failed.contains(&page.nar))
+        wanted.any(|page| !store.contains(&page.nar) && !limits.failed.contains(&page.nar))
     }
 
-    fn examine_by_tables(
+    fn scan_by_tables(
         &mut self,
         set: &PackageSet,
         attribute: &str,
         offer: &Offer,
         awaits_pages: bool,
-    ) -> Result<Examined> {
-        let is_late = self.haste.as_ref().is_some_and(|haste| haste.end <= Instant::now());
+    ) -> Result<Scanned> {
+        let is_late = self.limits.as_ref().is_some_and(|limits| limits.end <= Instant::now());
         match self.tables.accepted_package(set, attribute, offer)? {
             Finding::Known(package) => {
-                Ok(Examined::from_tables(self.examiner.take_stock(set, package)))
+                Ok(Scanned::from_tables(self.scanner.mark_archives(set, package)))
             }
-            Finding::Absent => Ok(Examined::default()),
+            Finding::Absent => Ok(Scanned::default()),
             Finding::Open if awaits_pages || is_late => {
-                self.survey.is_partial = true;
-                self.survey.has_more |= !awaits_pages;
-                Ok(Examined::default())
+                self.inventory.is_partial = true;
+                self.inventory.has_more |= !awaits_pages;
+                Ok(Scanned::default())
             }
-            Finding::Open => self.examiner.examine(set, attribute),
+            Finding::Open => self.scanner.scan(set, attribute),
         }
     }
 }

@@ -10,7 +10,8 @@ use std::{
 };
 
 use attest::{
-    agreement::Agreement, audience::Audience, judgement::TrustState, key::KeyFile, ties::Ties,
+    agreement::Agreement, group_settings::LocalGroupSettings, judgement::TrustState, key::KeyFile,
+    read_access::ReadAccess,
 };
 use mirror::{Destination, diskless, hosting, push};
 use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name, release::Release};
@@ -126,7 +127,7 @@ pub fn push_feeds(call: &Call, store: &Arc<Store>, directory: &Path) -> Result<(
 
 /// Returns the destination of the last `--push`, unless the group has no mirror any more.
 pub fn remembered(machine: &Machine) -> Result<Option<PathBuf>> {
-    let Some(place) = Ties::read(machine.home())?.mirror else { return Ok(None) };
+    let Some(place) = LocalGroupSettings::read(machine.home())?.mirror else { return Ok(None) };
     if machine.group()?.is_some_and(|group| group.terms().mirrors.is_empty()) {
         return Ok(None);
     }
@@ -250,7 +251,7 @@ impl Push {
             return Ok(pages);
         }
 
-        let reports = self.call.onlooker(group).client()?.reports(&self.store)?;
+        let reports = self.call.read_only_view(group).client()?.reports(&self.store)?;
         for catalogue in group.terms().packages.iter().filter_map(PackageSet::catalogue) {
             reports.pages.catalogue(catalogue.page())?;
         }
@@ -427,7 +428,7 @@ fn add_rotated_keys(keys: &mut BTreeSet<AttesterKey>, trust: &TrustState) {
 }
 
 fn is_public(machine: &Machine) -> bool {
-    Audience::read(machine.home()) == Audience::Everyone
+    ReadAccess::read(machine.home()) == ReadAccess::Everyone
 }
 
 /// Returns the last known version of the store's group, unless the group is private.

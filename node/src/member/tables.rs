@@ -1,5 +1,5 @@
 //! Takes the state of the group's packages from the members' tables, so that a node need not
-//! evaluate them. `survey.rs` evaluates those that the tables leave open.
+//! evaluate them. `inventory.rs` evaluates those that the tables leave open.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +14,7 @@ use trust::{
     group::{Document, PackageSet, catalogue::Offer},
     policy::Policy,
     results::{
-        Details, Entry,
+        Details, SignedResult,
         page::BYTES_MAX,
         table,
         verdict::{Doubt, Support},
@@ -43,11 +43,11 @@ pub(super) struct Parsed<T> {
     pub(super) is_whole: bool,
 }
 
-/// The whole catalogues and tables of the last survey, by their first page.
+/// The whole catalogues and tables of the last inventory, by their first page.
 #[derive(Default)]
 pub(super) struct Memory {
     catalogues: BTreeMap<Output, Arc<Parsed<Offer>>>,
-    tables: BTreeMap<Output, Arc<Parsed<Entry>>>,
+    tables: BTreeMap<Output, Arc<Parsed<SignedResult>>>,
 }
 
 /// The members' reports, with the pages that this store has.
@@ -66,7 +66,7 @@ impl Tables {
         group: &Document,
         earlier: Memory,
     ) -> Result<Self> {
-        let mut reports = call.within_store().onlooker(group).client()?.reports(store)?;
+        let mut reports = call.within_store().read_only_view(group).client()?.reports(store)?;
         // Stale votes count here, so that the archives are still there when the members return from
         // a long holiday.
         reports.trust = reports.trust.map_policy(Policy::ageless);
@@ -82,24 +82,27 @@ impl Tables {
     }
 
     pub(super) fn catalogue(&mut self, first: Output) -> Arc<Parsed<Offer>> {
-        let shelf = &self.reports.pages;
-        let known =
-            self.earlier.catalogues.remove(&first).filter(|known| known.is_intact(&shelf.store));
+        let page_store = &self.reports.pages;
+        let known = self
+            .earlier
+            .catalogues
+            .remove(&first)
+            .filter(|known| known.is_intact(&page_store.store));
         self.memory
             .catalogues
             .entry(first)
-            .or_insert_with(|| known.unwrap_or_else(|| Parsed::read(shelf, first)))
+            .or_insert_with(|| known.unwrap_or_else(|| Parsed::read(page_store, first)))
             .clone()
     }
 
-    fn table(&mut self, first: Output) -> Arc<Parsed<Entry>> {
-        let shelf = &self.reports.pages;
+    fn table(&mut self, first: Output) -> Arc<Parsed<SignedResult>> {
+        let page_store = &self.reports.pages;
         let known =
-            self.earlier.tables.remove(&first).filter(|known| known.is_intact(&shelf.store));
+            self.earlier.tables.remove(&first).filter(|known| known.is_intact(&page_store.store));
         self.memory
             .tables
             .entry(first)
-            .or_insert_with(|| known.unwrap_or_else(|| Parsed::read(shelf, first)))
+            .or_insert_with(|| known.unwrap_or_else(|| Parsed::read(page_store, first)))
             .clone()
     }
 
@@ -231,8 +234,8 @@ impl Tables {
 }
 
 impl<T: serde::de::DeserializeOwned> Parsed<T> {
-    fn read(shelf: &PageStore, first: Output) -> Arc<Self> {
-        let contents = table::read(&|pages| shelf.load(pages), first);
+    fn read(page_store: &PageStore, first: Output) -> Arc<Self> {
+        let contents = table::read(&|pages| page_store.load(pages), first);
 
         let mut entries = BTreeMap::new();
         for (name, value) in contents.entries {

@@ -1,5 +1,5 @@
 //! Compares a store with the state that it works towards: the group's sets are accepted, and can be
-//! downloaded. `survey.rs` collects the facts. The node and `group build` carry out the plan.
+//! downloaded. `inventory.rs` collects the facts. The node and `group build` carry out the plan.
 
 use std::{
     cmp::Reverse,
@@ -7,7 +7,7 @@ use std::{
 };
 
 use protocol::{id::NarHash, output::Output};
-use store::stock::Role;
+use store::retention::Role;
 
 /// The part that a package set plays in its group today.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use attest::{
     agreement::Agreement,
-    briefing::{Briefing, Tail},
+    feed_checkpoint::{FeedCheckpoint, Tail},
     group::Membership,
     judgement::Excerpts,
 };
@@ -26,13 +26,13 @@ use crate::{Event, GroupClient, Result};
 pub(crate) enum Coverage {
     WholeFeeds,
     Checkpoints,
-    /// A briefing names a key whose feed has not been requested yet.
+    /// A feed checkpoint names a key whose feed has not been requested yet.
     NewSuccessor,
     /// A feed has no usable report, so its old entries are needed.
     Insufficient,
 }
 
-/// The meaning of the entries that lie between a stored feed and its briefing.
+/// The meaning of the entries that lie between a stored feed and its feed checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Gaps {
     /// The skipped entries may contain a dissent about any action.
@@ -41,20 +41,21 @@ pub(crate) enum Gaps {
     Reported,
 }
 
-/// The excerpts and the briefings that go beyond the feeds in a store.
-struct Briefed {
+/// The excerpts and the feed checkpoints that go beyond the feeds in a store.
+struct CheckpointedFeeds {
     light: Arc<LightFeeds>,
-    briefings: Vec<Briefing>,
+    checkpoints: Vec<FeedCheckpoint>,
     /// The voters whose claims count as unavailable.
     doubted: Vec<AttesterKey>,
     on_missing: Box<dyn Fn(&AttesterKey) + Send + Sync>,
     gaps: Gaps,
 }
 
-impl Excerpts for Briefed {
+impl Excerpts for CheckpointedFeeds {
     fn feeds(&self) -> Vec<(Head, &[Signed])> {
-        let briefed = self.briefings.iter().map(|briefing| (briefing.head(), &briefing.others[..]));
-        briefed.chain(self.light.feeds()).collect()
+        let checkpointed =
+            self.checkpoints.iter().map(|checkpoint| (checkpoint.head(), &checkpoint.others[..]));
+        checkpointed.chain(self.light.feeds()).collect()
     }
 
     fn claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
@@ -71,7 +72,7 @@ impl Excerpts for Briefed {
 
     fn available_claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
         let mut claims = self.light.available_claims(action).unwrap_or_default();
-        for signed in self.briefings.iter().flat_map(|briefing| &briefing.tail) {
+        for signed in self.checkpoints.iter().flat_map(|checkpoint| &checkpoint.tail) {
             if ActionClaim::from_statement(signed).is_some_and(|claim| claim.action == *action) {
                 claims.push(signed.clone());
             }
@@ -81,15 +82,20 @@ impl Excerpts for Briefed {
 }
 
 impl GroupClient {
-    /// Returns the briefings of some keys and their successors, unless the store has all their entries.
-    pub(crate) fn briefings(&self, store: &Store, keys: Vec<AttesterKey>) -> Result<Vec<Briefing>> {
+    /// Returns the feed checkpoints of some keys and their successors, unless the store has all
+    /// their entries.
+    pub(crate) fn checkpoints(
+        &self,
+        store: &Store,
+        keys: Vec<AttesterKey>,
+    ) -> Result<Vec<FeedCheckpoint>> {
         let mut ahead = Vec::new();
-        for briefing in
-            Briefing::load_all(&self.files.directory, keys, |key| stored_successor(store, key))
-        {
-            let key = briefing.head().attester();
-            if briefing.head().len() > store.head(&key)?.len() && is_sound(store, &key)? {
-                ahead.push(briefing);
+        for checkpoint in FeedCheckpoint::load_all(&self.files.directory, keys, |key| {
+            stored_successor(store, key)
+        }) {
+            let key = checkpoint.head().attester();
+            if checkpoint.head().len() > store.head(&key)?.len() && is_sound(store, &key)? {
+                ahead.push(checkpoint);
             }
         }
         Ok(ahead)
@@ -110,25 +116,25 @@ impl GroupClient {
         }
 
         let roster = self.roster_in(Some(group))?;
-        let mut briefings =
-            self.briefings(store, roster.iter().map(|(_, voter)| voter.key).collect())?;
+        let mut checkpoints =
+            self.checkpoints(store, roster.iter().map(|(_, voter)| voter.key).collect())?;
         let indexed = Vec::from_iter(light.feeds().into_iter().map(|(head, _)| head));
-        briefings.retain(|briefing| {
-            let own = briefing.head();
+        checkpoints.retain(|checkpoint| {
+            let own = checkpoint.head();
             !indexed.iter().any(|head| head.attester() == own.attester() && head.len() >= own.len())
         });
-        let doubted = briefings.iter().map(|briefing| briefing.head().attester()).collect();
+        let doubted = checkpoints.iter().map(|checkpoint| checkpoint.head().attester()).collect();
 
         // A former member may have approved its own removal.
         let former =
             Agreement::read(&self.files.directory, &group.chain)?.awaited_members(&group.chain);
-        briefings.extend(self.briefings(store, former.into_iter().collect())?);
+        checkpoints.extend(self.checkpoints(store, former.into_iter().collect())?);
 
         let observer = self.observer.clone();
         let on_missing = Box::new(move |key: &AttesterKey| {
             observer.notify(Event::VotesUnavailable { key, name: roster.name_of(key) });
         });
-        Ok(Some(Arc::new(Briefed { light, briefings, doubted, on_missing, gaps })))
+        Ok(Some(Arc::new(CheckpointedFeeds { light, checkpoints, doubted, on_missing, gaps })))
     }
 
     /// Saves the longest valid one of each feed's tails, with its report.
@@ -142,7 +148,7 @@ impl GroupClient {
         let mut has_new_successor = false;
         for tail in verified {
             let key = tail.head().attester();
-            let known = Briefing::load(&self.files.directory, &key);
+            let known = FeedCheckpoint::load(&self.files.directory, &key);
             if let Some(fork) = known.as_ref().and_then(|known| tail.contradiction(&known.tail)) {
                 store.ingest([Evidence::Equivocation(fork)])?;
             }
@@ -151,9 +157,9 @@ impl GroupClient {
             }
 
             let page = self.offline().pages(store).load(&[tail.page()]).pop().flatten();
-            if let Some(briefing) = page.and_then(|archive| tail.complete(&archive)) {
-                briefing.save(&self.files.directory)?;
-                if briefing.successor().is_some() {
+            if let Some(checkpoint) = page.and_then(|archive| tail.complete(&archive)) {
+                checkpoint.save(&self.files.directory)?;
+                if checkpoint.successor().is_some() {
                     has_new_successor = true;
                 }
             }
@@ -167,9 +173,9 @@ impl GroupClient {
             if store.head(key)?.len() >= *len {
                 continue;
             }
-            let briefed = Briefing::load(&self.files.directory, key)
-                .map_or(0, |briefing| briefing.head().len());
-            if briefed < *len || !is_sound(store, key)? {
+            let checkpointed = FeedCheckpoint::load(&self.files.directory, key)
+                .map_or(0, |checkpoint| checkpoint.head().len());
+            if checkpointed < *len || !is_sound(store, key)? {
                 return Ok(Coverage::Insufficient);
             }
             coverage = Coverage::Checkpoints;
@@ -188,7 +194,7 @@ fn is_sound(store: &Store, key: &AttesterKey) -> Result<bool> {
 fn stored_successor(store: &Store, key: &AttesterKey) -> Option<AttesterKey> {
     match attest::key_status(store, key) {
         Ok(status) => status.successor(),
-        // The key's briefing may still name the successor.
+        // The key's feed checkpoint may still name the successor.
         Err(error) => {
             warn!(%key, %error, "cannot read the status of a key");
             None

@@ -105,11 +105,12 @@ impl GroupClient {
         self.report_absent(node)
     }
 
-    /// Returns `true` as soon as a node of the group is connected, and `false` if all dials end first.
+    /// Returns `true` as soon as a node of the group is connected, and `false` if all dials end
+    /// first.
     fn reaches_group(&self, node: &NodeClient) -> Result<bool> {
         let handle = self.peers.handle();
         let connected = async {
-            while handle.company().await.nodes.is_empty() {
+            while handle.group_peers().await.nodes.is_empty() {
                 tokio::time::sleep(PEERS_INTERVAL).await;
             }
         };

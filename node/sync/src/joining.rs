@@ -2,15 +2,15 @@
 
 use attest::{
     agreement::Agreement,
-    audience::{AdmissionFile, Audience},
     group::Membership,
+    group_settings::LocalGroupSettings,
     judgement::TrustStateError,
-    ties::Ties,
+    read_access::{AdmissionFile, ReadAccess},
 };
 use mirror::{Address, Link, invitation::Invitation};
 use net::control::NodeClient;
 use protocol::id::GroupId;
-use store::{LookupError, stock::Stock};
+use store::{LookupError, retention::RetentionMarks};
 use tracing::warn;
 use trust::{
     group::{Chain, Document},
@@ -189,7 +189,9 @@ impl GroupClient {
         let first = after.chain.current().first();
 
         // The store has lost the file of a private group. Its builds must not reach the new group.
-        if before.is_none() && Ties::read(directory)?.private.is_some_and(|lost| lost != first) {
+        if before.is_none()
+            && LocalGroupSettings::read(directory)?.private.is_some_and(|lost| lost != first)
+        {
             self.withhold_private()?;
         }
 
@@ -224,7 +226,7 @@ impl GroupClient {
             self.files.agree(chosen)?;
         }
         if !nodes.is_empty() {
-            Ties::change(directory, |ties| ties.nodes.clone_from(&nodes))?;
+            LocalGroupSettings::change(directory, |settings| settings.nodes.clone_from(&nodes))?;
         }
 
         store::shared::share_again(&self.files.home, &first).map_err(LookupError::from)?;
@@ -238,11 +240,11 @@ impl GroupClient {
         self.state.set(None);
         self.withhold_private()?;
 
-        local::cache::remove(&Ties::path(directory))?;
+        local::cache::remove(&LocalGroupSettings::path(directory))?;
         local::cache::remove(&self.files.splits_file().0)?;
         local::cache::remove(&AdmissionFile::new(directory).0.0)?;
-        local::cache::remove(Stock::new(&self.files.home).path())?;
-        local::cache::remove(&attest::briefing::directory(directory))?;
+        local::cache::remove(RetentionMarks::new(&self.files.home).path())?;
+        local::cache::remove(&attest::feed_checkpoint::directory(directory))?;
         if self.files.group_file().path().exists() {
             local::cache::remove(&net::book::file(directory).0)?;
         }
@@ -276,19 +278,19 @@ impl GroupClient {
         // The errors stay out of the log, because they may quote the group's secret.
         let Ok(group) = self.files.document() else {
             warn!("cannot read the group's file");
-            return Ok(Ties::read(directory)?.private);
+            return Ok(LocalGroupSettings::read(directory)?.private);
         };
         if let Some(group) = group
-            && Audience::read(directory) != Audience::Everyone
+            && ReadAccess::read(directory) != ReadAccess::Everyone
         {
             return Ok(Some(group.first()));
         }
 
-        let Ok(ties) = Ties::read(directory) else {
+        let Ok(settings) = LocalGroupSettings::read(directory) else {
             warn!("cannot read whether the store's earlier group was private");
             return Ok(None);
         };
-        Ok(ties.private)
+        Ok(settings.private)
     }
 }
 

@@ -6,7 +6,7 @@ use protocol::{id::NarHash, output::Output};
 use serde::de::DeserializeOwned;
 use store::{
     LookupError, Store,
-    stock::{Role, Stock},
+    retention::{RetentionMarks, Role},
 };
 use tracing::debug;
 use trust::results::page::{self, NewPages};
@@ -105,7 +105,7 @@ impl PageStore {
 
     /// Lets a node evict a page once no current report leads to it. Without a mark, it merely stays.
     fn mark(&self, nar: &NarHash) {
-        if let Err(error) = Stock::new(self.store.home()).add(Role::Step, [*nar]) {
+        if let Err(error) = RetentionMarks::new(self.store.home()).add(Role::Step, [*nar]) {
             debug!(%nar, %error, "cannot mark a page");
         }
     }

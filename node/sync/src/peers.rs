@@ -152,8 +152,8 @@ impl Peers {
         (!commands.is_closed()).then_some(NodeClient::InProcess(commands))
     }
 
-    /// Starts a node that accepts no incoming connections. With `is_brief`, it skips long feeds until
-    /// a client needs them.
+    /// Starts a node that accepts no incoming connections. With `is_brief`, it skips long feeds
+    /// until a client needs them.
     pub(crate) fn start_node(
         &self,
         store: &Arc<Store>,

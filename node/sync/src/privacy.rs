@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use attest::{audience::AdmissionFile, group::Membership, news::Obstacle, ties::Ties};
+use attest::{
+    group::Membership, group_settings::LocalGroupSettings, news::Obstacle,
+    read_access::AdmissionFile,
+};
 use mirror::{Fault, Mirrors, Problem};
 use trust::group::admission::Admission;
 
@@ -56,15 +59,16 @@ impl GroupClient {
             is_private |= self.files.has_login(mirror)?;
         }
 
-        let ties = Ties::read(&self.files.directory)?;
-        if is_private && faults.is_none() && ties.private.is_none() && ties.mirror.is_some() {
-            Ties::change(&self.files.directory, |ties| ties.mirror = None)?;
+        let settings = LocalGroupSettings::read(&self.files.directory)?;
+        if is_private && faults.is_none() && settings.private.is_none() && settings.mirror.is_some()
+        {
+            LocalGroupSettings::change(&self.files.directory, |settings| settings.mirror = None)?;
             self.notify(Event::PushesStopped);
         }
 
         if is_private || faults.is_some_and(<[_]>::is_empty) {
-            Ties::change(&self.files.directory, |ties| {
-                ties.private = is_private.then(|| document.first())
+            LocalGroupSettings::change(&self.files.directory, |settings| {
+                settings.private = is_private.then(|| document.first())
             })?;
         }
         Ok(())

@@ -39,8 +39,8 @@ pub struct News {
 }
 
 impl GroupClient {
-    /// Asks all mirrors and nodes, stores their new statements, and adopts their new versions. Fails
-    /// if the group has split.
+    /// Asks all mirrors and nodes, stores their new statements, and adopts their new versions.
+    /// Fails if the group has split.
     pub fn refresh(&self, store: &Arc<Store>, depth: Depth, patience: Patience) -> Result<News> {
         let before = self.files.document()?;
         let was_split = self.settings.offline || self.files.split()?.is_some();
@@ -55,8 +55,8 @@ impl GroupClient {
         Ok(News { replaced: before.filter(|before| Some(before.id()) != current) })
     }
 
-    /// Like [`GroupClient::load`], but also refreshes if the last refresh is half a minute old. Loops
-    /// call this, so that short steps do not flood the sources.
+    /// Like [`GroupClient::load`], but also refreshes if the last refresh is half a minute old.
+    /// Loops call this, so that short steps do not flood the sources.
     pub fn refresh_unless_recent(&self, store: &Arc<Store>, depth: Depth) -> Result<News> {
         if self.state.last().is_some_and(|last| last.at.elapsed() >= RECENT_AGE_MAX) {
             return self.refresh(store, depth, Patience::Normal);
@@ -64,8 +64,8 @@ impl GroupClient {
         self.load(store, depth)
     }
 
-    /// Downloads the old votes that the last refresh has skipped, and adopts no version. If there was
-    /// no refresh yet, this is the first one.
+    /// Downloads the old votes that the last refresh has skipped, and adopts no version. If there
+    /// was no refresh yet, this is the first one.
     pub fn load(&self, store: &Arc<Store>, depth: Depth) -> Result<News> {
         let Some(last) = self.state.last() else {
             return self.refresh(store, depth, Patience::Normal);

@@ -61,14 +61,14 @@ impl GroupClient {
         std::iter::from_fn(|| sets.next_set().transpose()).collect()
     }
 
-    /// Returns all delivered sets. Versions from before the store has joined are downloaded by their
-    /// hashes when they are needed.
+    /// Returns all delivered sets. Versions from before the store has joined are downloaded by
+    /// their hashes when they are needed.
     pub fn delivered_sets(&self, store: &Arc<Store>) -> Result<DeliveredSets<'_>> {
         DeliveredSets::new(self, Some(store.clone()))
     }
 
-    /// Returns the sets whose results the members keep and check. For any other set, no honest member
-    /// would contradict a result that liars have made up.
+    /// Returns the sets whose results the members keep and check. For any other set, no honest
+    /// member would contradict a result that liars have made up.
     pub fn reported_sets(&self, group: &Document) -> Result<Vec<PackageSet>> {
         let mut sets = self.known_sets()?;
         sets.truncate(1 + RECENT_SETS);
@@ -175,8 +175,8 @@ impl<'c> DeliveredSets<'c> {
     }
 }
 
-/// Returns `true` if a version with the sets `after` hurries the set `nar`. The version before it has
-/// the sets `before`.
+/// Returns `true` if a version with the sets `after` hurries the set `nar`. The version before it
+/// has the sets `before`.
 pub fn is_hurried(nar: NarHash, before: &[PackageSet], after: &[PackageSet]) -> bool {
     let announced = before.iter().rfind(|set| set.nar == nar).map(|set| set.from);
     match after {

@@ -10,7 +10,8 @@ use mirror::{Address, Fault, LightFeeds, Mirrors};
 /// The part of the members' feeds that a client downloads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Depth {
-    /// The last report of each long feed. If this machine cannot rely on reports, it gets the votes.
+    /// The last report of each long feed. If this machine cannot rely on reports, it gets the
+    /// votes.
     Reports,
     /// The parts of long feeds that its verdicts need.
     #[default]

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use attest::briefing::Tail;
+use attest::feed_checkpoint::Tail;
 use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
 use local::cache::Cache;
 use mirror::{Mirrors, Wanted};

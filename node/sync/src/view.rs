@@ -24,14 +24,14 @@ pub struct View {
     pub agreed: Document,
     /// The members and their last reports, under the client's policy and the agreed rule.
     pub reports: Reports,
-    /// The sets whose signed results may replace the votes. There are none if this machine needs the
-    /// full graph for every package.
+    /// The sets whose signed results may replace the votes. There are none if this machine needs
+    /// the full graph for every package.
     sets_with_results: Vec<NarHash>,
 }
 
 impl GroupClient {
-    /// Returns the state that the last refresh has left, or `None` if no group has been joined. Asks
-    /// for no news, but downloads the pages of the reports unless the client is offline.
+    /// Returns the state that the last refresh has left, or `None` if no group has been joined.
+    /// Asks for no news, but downloads the pages of the reports unless the client is offline.
     pub fn view(&self, store: &Arc<Store>) -> Result<Option<View>> {
         let Some(group) = self.files.membership()? else { return Ok(None) };
         let document = group.chain.current().clone();
@@ -58,7 +58,8 @@ impl GroupClient {
             return Ok(false);
         }
 
-        // Other builders sign no reports, and their dissent counts too. A member has all votes anyway.
+        // Other builders sign no reports, and their dissent counts too. A member has all votes
+        // anyway.
         let own = self.files.roster_file().read()?;
         let has_outsider = own.iter().any(|(_, builder)| group.member(&[builder.key]).is_none());
         Ok(!has_outsider && group.member(&self.files.keys().attesters()?).is_none())

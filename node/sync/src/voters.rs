@@ -25,9 +25,9 @@ impl GroupClient {
         client
     }
 
-    /// Returns the state in which single votes are counted. A vote that the store has skipped may be
-    /// a dissent, so the caller usually loads [`crate::Depth::Votes`] first. `evidence` has further
-    /// statements, such as those in a release file.
+    /// Returns the state in which single votes are counted. A vote that the store has skipped may
+    /// be a dissent, so the caller usually loads [`crate::Depth::Votes`] first. `evidence` has
+    /// further statements, such as those in a release file.
     pub fn trust_state(&self, store: &Arc<Store>, evidence: &[Evidence]) -> Result<TrustState> {
         self.trust_state_in(self.files.membership()?.as_ref(), Gaps::Doubted, store, evidence)
     }

@@ -31,7 +31,7 @@ const HEADER_BYTES_MAX: u64 = 4096;
 
 /// The result of scanning part of the journal.
 #[derive(Debug, Default)]
-pub(crate) struct Survey {
+pub(crate) struct Inventory {
     /// The number of intact facts.
     pub(crate) facts: u64,
     /// Ranges without valid records, as `(segment, start, end)`.
@@ -103,16 +103,16 @@ pub(crate) fn contains_record(dir: &Path, at: Location, crc: u32) -> Result<bool
 /// The scan stops at `until`, because later records have not been acknowledged yet. It holds one
 /// segment in memory at a time. A record of a newer version is guarded before `each` sees any later
 /// record, because the next scan may begin after that one.
-pub(crate) fn survey(
+pub(crate) fn inventory(
     dir: &Path,
     segments: &[u32],
     from: (u32, u32),
     until: Option<(u32, u32)>,
     mut each: impl FnMut(&JournalRecord, &[u8]),
-) -> Result<Survey, DiskError> {
-    let mut survey = Survey { end: from, ..Survey::default() };
+) -> Result<Inventory, DiskError> {
+    let mut inventory = Inventory { end: from, ..Inventory::default() };
     let last = until.map_or(segments.last().copied().unwrap_or(0), |(segment, _)| segment);
-    survey.missing = (from.0..=last).filter(|n| segments.binary_search(n).is_err()).collect();
+    inventory.missing = (from.0..=last).filter(|n| segments.binary_search(n).is_err()).collect();
     for segment in segments.iter().copied().filter(|n| (from.0..=last).contains(n)) {
         let path = segment_path(dir, segment);
         let start = if segment == from.0 { from.1 } else { 0 };
@@ -123,29 +123,29 @@ pub(crate) fn survey(
         file.take(end.saturating_sub(start).into())
             .read_to_end(&mut bytes)
             .context("read", &path)?;
-        survey.end = (segment, start);
+        inventory.end = (segment, start);
         for piece in frame::pieces(&bytes, start) {
             match piece {
                 Piece::Record { at, frame } => {
-                    survey.record(dir, segment, at, frame, &mut each)?;
-                    survey.end = (segment, at + FRAME_HEADER_BYTES + frame.payload.len() as u32);
+                    inventory.record(dir, segment, at, frame, &mut each)?;
+                    inventory.end = (segment, at + FRAME_HEADER_BYTES + frame.payload.len() as u32);
                 }
                 Piece::Gap { from, to }
                     if segment == last && (to - start) as usize == bytes.len() =>
                 {
-                    survey.torn = Some((segment, from, to));
+                    inventory.torn = Some((segment, from, to));
                 }
-                Piece::Gap { from, to } => survey.gaps.push((segment, from, to)),
+                Piece::Gap { from, to } => inventory.gaps.push((segment, from, to)),
             }
         }
-        if survey.end == (segment, 0) && segment != last {
-            survey.gaps.push((segment, 0, 0));
+        if inventory.end == (segment, 0) && segment != last {
+            inventory.gaps.push((segment, 0, 0));
         }
     }
-    Ok(survey)
+    Ok(inventory)
 }
 
-impl Survey {
+impl Inventory {
     fn record(
         &mut self,
         dir: &Path,
@@ -209,14 +209,18 @@ impl Survey {
 /// Opens the end of the journal for appending. If the journal is new, creates its first segment.
 ///
 /// The journal must have no gaps. An incomplete append at the end is removed.
-pub(crate) fn open_tail(dir: &Path, id: [u8; 16], survey: &Survey) -> Result<Tail, DiskError> {
-    let (segment, end) = survey.end;
+pub(crate) fn open_tail(
+    dir: &Path,
+    id: [u8; 16],
+    inventory: &Inventory,
+) -> Result<Tail, DiskError> {
+    let (segment, end) = inventory.end;
     if end == 0 {
         return Tail::create(dir, id, segment.max(1));
     }
     let path = segment_path(dir, segment);
     let file = OpenOptions::new().read(true).write(true).open(&path).context("open", &path)?;
-    if survey.torn.is_some() {
+    if inventory.torn.is_some() {
         file.set_len(end.into()).and_then(|()| sync_file(&file)).context("shorten", &path)?;
     } else {
         // The previous owner may have been killed before it could sync the file. A statement that

@@ -9,7 +9,7 @@ use serde_json::json;
 use trust::{
     group::Document,
     results::{
-        self, Details, Entry, Report,
+        self, Details, Report, SignedResult,
         page::{self, NewPages},
         table::{self, Writer},
     },
@@ -18,7 +18,7 @@ use trust::{
 use super::{club::Club, long_feeds::grow, servers::Host};
 
 /// `has_set WHO` succeeds if that store has the archive of the current set.
-const HAS_SET: &str =
+pub(super) const HAS_SET: &str =
     "has_set() { $1 nar ls $(alice -q group draft | jq -r '.packages[-1].nar') &>/dev/null; }";
 
 const DISPUTE: &str = "`app`'s step `part` is disputed: carol";
@@ -37,7 +37,7 @@ fn group(club: &Club) -> Document {
 }
 
 /// Lets a member sign another entry for `app`.
-fn forge(club: &Club, name: &str, change: impl Fn(&mut Entry, &mut Details)) {
+fn forge(club: &Club, name: &str, change: impl Fn(&mut SignedResult, &mut Details)) {
     let group = group(club);
     let member = club.machine(name);
     let store = member.store();
@@ -55,7 +55,7 @@ fn forge(club: &Club, name: &str, change: impl Fn(&mut Entry, &mut Details)) {
     let mut report: Report =
         page::read(&load, results::signed_report(&last.statement().body).unwrap()).unwrap();
     let first = report.tables.get_mut(&group.packages(0).nar).unwrap();
-    let mut entry: Entry =
+    let mut entry: SignedResult =
         serde_json::from_value(table::read(&load, *first).entries["app"].clone()).unwrap();
     let mut details = page::read(&load, entry.details).unwrap();
 

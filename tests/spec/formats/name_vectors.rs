@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node::attest::briefing::{Briefing, Tail};
+use node::attest::feed_checkpoint::{FeedCheckpoint, Tail};
 use protocol::{
     evidence::{self, Evidence, UnverifiedEvidence},
     id::{NarHash, bare},
@@ -17,7 +17,7 @@ use trust::{
     policy::Policy,
     results::{
         Details, Encoded, page,
-        verdict::{Court, Doubt, Signature},
+        verdict::{Doubt, Signature, Verifier},
     },
 };
 
@@ -44,7 +44,7 @@ impl Files<'_> {
         (NarHash::from_archive(archive) == page.nar).then(|| archive.clone())
     }
 
-    fn briefing(&self, key: AttesterKey, file: &[u8]) -> Option<Briefing> {
+    fn checkpoint(&self, key: AttesterKey, file: &[u8]) -> Option<FeedCheckpoint> {
         let encode = |item| match item {
             Ok(UnverifiedEvidence::Statement(entry)) => Some(Encoded::from(&entry)),
             _ => None,
@@ -58,37 +58,37 @@ impl Files<'_> {
     fn install(&self) -> Result<Details, Doubt> {
         let chain = Chain::new(Document::parse(&self.0["chosen"]).unwrap(), 0).unwrap();
         let group = chain.current();
-        let mut briefings = Vec::new();
+        let mut checkpoints = Vec::new();
         for (_, member) in group.members().iter() {
             if let Some(file) = self.0.get(format!("tails/{}", bare(&member.key)).as_str()) {
-                briefings.push(self.briefing(member.key, file).ok_or(Doubt::Withheld)?);
+                checkpoints.push(self.checkpoint(member.key, file).ok_or(Doubt::Withheld)?);
             }
         }
 
-        let others = Vec::from_iter(briefings.iter().flat_map(|briefing| &briefing.others));
+        let others = Vec::from_iter(checkpoints.iter().flat_map(|checkpoint| &checkpoint.others));
         let evidence =
             Vec::from_iter(others.iter().map(|signed| Evidence::Statement((*signed).clone())));
         let statuses: KeyStatuses = evidence.iter().collect();
         let mut voters = Voters::new(group.members(), None, &statuses, 0)
-            .with_heads(briefings.iter().map(Briefing::head), 0);
-        for briefing in &briefings {
-            let last = briefing
+            .with_heads(checkpoints.iter().map(FeedCheckpoint::head), 0);
+        for checkpoint in &checkpoints {
+            let last = checkpoint
                 .others
                 .iter()
                 .filter_map(|signed| group.acknowledged_by(&signed.statement().body))
                 .max();
             if last.is_some_and(|version| chain.lacks(&version)) {
-                voters.set_stale(&voters.name_of(&briefing.head().attester()).unwrap().clone());
+                voters.set_stale(&voters.name_of(&checkpoint.head().attester()).unwrap().clone());
             }
         }
 
-        let signatures = Vec::from_iter(briefings.iter().map(|briefing| Signature {
-            key: briefing.head().attester(),
-            page: Some(briefing.page),
-            report: Some(briefing.report.clone()),
+        let signatures = Vec::from_iter(checkpoints.iter().map(|checkpoint| Signature {
+            key: checkpoint.head().attester(),
+            page: Some(checkpoint.page),
+            report: Some(checkpoint.report.clone()),
         }));
         let policy = Policy::compile(&group.terms().policy, group.members(), 0).unwrap();
-        let court = Court {
+        let verifier = Verifier {
             signatures: &signatures,
             voters: &voters,
             statuses: &statuses,
@@ -97,13 +97,13 @@ impl Files<'_> {
 
         let load = |pages: &[Output]| pages.iter().map(|page| self.page(page)).collect();
         let found =
-            court.find(&load, group.packages(0), str::from_utf8(&self.0["wanted"]).unwrap())?;
+            verifier.find(&load, group.packages(0), str::from_utf8(&self.0["wanted"]).unwrap())?;
         let details: Details =
-            page::read(&load, Court::agreed_details(&found.supports)?).ok_or(Doubt::Withheld)?;
+            page::read(&load, Verifier::agreed_details(&found.supports)?).ok_or(Doubt::Withheld)?;
 
-        let tails = briefings.iter().flat_map(|briefing| &briefing.tail);
+        let tails = checkpoints.iter().flat_map(|checkpoint| &checkpoint.tail);
         let mut known = Vec::from_iter(tails.filter_map(ActionClaim::from_statement));
         known.retain(|claim| details.steps.iter().any(|step| step.action == claim.action));
-        court.accept(&found.offer, &found.supports, &details, &known).map(|_| details)
+        verifier.accept(&found.offer, &found.supports, &details, &known).map(|_| details)
     }
 }

@@ -1,4 +1,4 @@
-"""Tests `.ci/prove` in a repository with a few small claims. `assize` must be on the PATH."""
+"""Tests `.ci/prove` in a repository with a few small checks. `assize` must be on the PATH."""
 
 import fcntl
 import json
@@ -17,9 +17,9 @@ ROOT = Path(__file__).resolve().parents[3]
 sys.path.append(str(ROOT / ".ci/proofs"))
 import logs  # noqa: E402
 import rust_tests  # noqa: E402
-from claims import Claim, Claims, Failure  # noqa: E402
+from checks import Check, Checks, Failure  # noqa: E402
 
-CLAIMS = """
+CHECKS = """
 twins = {}
 stores.set = { directory = "set", packages = [] }
 proofs."x/small" = { run = "echo small >>../log; bash ../small", inputs = ["a"] }
@@ -46,7 +46,7 @@ class Prove(unittest.TestCase):
         shutil.copytree(ROOT / ".ci", self.root / ".ci")
         empty = ["tests/proved.txt", TASKS, SUITES, "a", "b", "../small", "../large", "../plain"]
         self.write(dict.fromkeys(empty, "") | {
-            "tests/proofs.toml": CLAIMS, "packages/build.jsonnet": SET, "packages/costs.json": "{}",
+            "tests/proofs.toml": CHECKS, "packages/build.jsonnet": SET, "packages/costs.json": "{}",
             "packages/texts.json": '{"one": "1", "two": "2"}',
             "tests/packages/twins/__main__.py": "print('twin', file=open('../log', 'a'))",
         })
@@ -79,9 +79,9 @@ class Prove(unittest.TestCase):
         rows[name] |= cells
         self.write({"tests/proved.txt": "\n".join(" ".join(row.values()) for row in rows.values())})
 
-    def test_only_changed_claims_run_again(self):
+    def test_only_changed_checks_run_again(self):
         self.assertIn("never proved (7): one two x/group x/large", self.prove("--list"))
-        self.assertIn("of 7 claims, 4 are fresh and 3 have passed", self.prove())
+        self.assertIn("of 7 checks, 4 are fresh and 3 have passed", self.prove())
         self.assertNotIn("proving", self.prove())
         self.write({"b": "new", "packages/texts.json": '{"one": "new", "two": "2"}'})
         self.assertRegex(self.prove("--list"), r"changed \(2\): one@\d{4}-\d\d-\d\d x/large@")
@@ -89,9 +89,9 @@ class Prove(unittest.TestCase):
         self.assertNotIn("proving two", self.prove())
         self.assertEqual(self.ran, ["small", "large"])
         self.assertNotEqual(self.rows()["one"]["output"], before["one"]["output"])
-        self.assertIn("no claim matches `y/*`", self.prove("y/*", code=1))
+        self.assertIn("no check matches `y/*`", self.prove("y/*", code=1))
 
-    def test_named_claim_runs_unless_it_is_fresh(self):
+    def test_named_check_runs_unless_it_is_fresh(self):
         self.prove("x/*")
         self.prove("x/small", "x/plain")
         self.assertEqual(self.ran, ["plain"])
@@ -116,7 +116,7 @@ class Prove(unittest.TestCase):
         self.assertIn("proved twins/one", self.prove("twins/one"))
         self.assertEqual(self.ran, ["twin"])
 
-    def test_reason_is_kept_and_shown_until_its_claims_are_proved(self):
+    def test_reason_is_kept_and_shown_until_its_checks_are_proved(self):
         self.write({"tests/proved.txt": "# why x/l* x/group: needs: a Mac\n"})
         self.assertNotIn("Mac", self.prove("x/small"))
         self.assertRegex(self.prove("x/*", "--list"), r"never proved \(4\).*\nwhy x/l\* x/group: needs: a Mac\nof 5")
@@ -164,7 +164,7 @@ class Prove(unittest.TestCase):
         self.assertIn("never proved (5)", self.prove("x/*", "--for", "600"))
         self.assertEqual(self.ran, [])
         self.prove("x/*")
-        # The cost of a claim includes the claims that it needs, and a quick run does not lower it.
+        # The cost of a check includes the checks that it needs, and a quick run does not lower it.
         self.edit("x/small", seconds="700")
         self.edit("x/other-group", seconds="700")
         self.edit("x/group", seconds="500")
@@ -211,7 +211,7 @@ class Prove(unittest.TestCase):
 
     def test_groups_run_side_by_side_after_their_fixture_and_are_recorded(self):
         meet = "[ -e ../built ]; touch ../{0}; until [ -e ../{1} ]; do sleep 0.1; done"
-        self.write({"tests/proofs.toml": CLAIMS + f"""
+        self.write({"tests/proofs.toml": CHECKS + f"""
             proofs."g/fixture" = {{ run = "echo fixture >>../log; sleep 1; touch ../built", group = true }}
             proofs."g/left" = {{ run = "{meet.format('left', 'right')}", group = true, needs = ["g/fixture"] }}
             proofs."g/right" = {{ run = "{meet.format('right', 'left')}", group = true, needs = ["g/fixture"] }}
@@ -227,7 +227,7 @@ class Prove(unittest.TestCase):
         self.assertRegex(said, r"slowest tests:\n(.*\n)*.* s  g/fixture ")
 
     def test_both_commands_run_the_same_groups_and_only_prove_records_them(self):
-        self.write({"tests/proofs.toml": CLAIMS + """
+        self.write({"tests/proofs.toml": CHECKS + """
             proofs."g/fixture" = { run = "echo fixture >>../log; bash ../plain", group = true }
             proofs."g/user" = { run = "echo user >>../log", group = true, needs = ["g/fixture"] }
         """})
@@ -247,7 +247,7 @@ class Prove(unittest.TestCase):
             env = self.env | {"ASSIZE_HOME": str(self.top / "assize-tests/tools"), "XDG_CONFIG_HOME": str(self.top)}
             return subprocess.check_output(script, shell=True, cwd=self.root, env=env, text=True).split()[0]
 
-        self.write({"cc": "compiler", "lib": "library", "tests/proofs.toml": CLAIMS + """
+        self.write({"cc": "compiler", "lib": "library", "tests/proofs.toml": CHECKS + """
             proofs."c/user" = { run = "cat $ASSIZE_TESTS/made/cc >>../log", needs = ["c/recipe"] }
             [proofs."c/recipe"]
             run = "mkdir -p $ASSIZE_TESTS/made; echo recipe >>../log; echo built >$ASSIZE_TESTS/made/cc"
@@ -293,16 +293,16 @@ class Prove(unittest.TestCase):
 
 
 class Tiers(unittest.TestCase):
-    def test_each_path_of_a_claim_exists(self):
-        paths = [path for claim in Claims().written for path in claim.paths]
+    def test_each_path_of_a_check_exists(self):
+        paths = [path for check in Checks().written for path in check.paths]
         subprocess.run(["git", "ls-files", "--error-unmatch", *paths], cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
 
-    def test_each_claim_has_a_command_or_tests(self):
-        for claim in Claims().written:
-            self.assertTrue(claim.commands or rust_tests.find_suites_of(claim), claim.name)
+    def test_each_check_has_a_command_or_tests(self):
+        for check in Checks().written:
+            self.assertTrue(check.commands or rust_tests.find_suites_of(check), check.name)
 
-    def test_reason_of_an_ignored_test_chooses_its_claim(self):
-        group, other = Claim("tests/a", group=True), Claim("set/b")
+    def test_reason_of_an_ignored_test_chooses_its_check(self):
+        group, other = Check("tests/a", group=True), Check("set/b")
         work = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (work / "main.rs").write_text(f"""
             mod b {{

@@ -260,7 +260,7 @@ impl<N: Copy + Ord + Hash> Peering<N> {
             .absent()
             .filter(|(_, known)| known.dialled_at.is_some() && !known.origin.is_named());
         let wanted = if is_alone { DIALS_WHEN_ALONE } else { CHOSEN_PEERS };
-        others.sort_by_key(|(_, known)| (known.setbacks(), Reverse(known.origin), known.lot));
+        others.sort_by_key(|(_, known)| (known.failures(), Reverse(known.origin), known.lot));
         due.extend(others.into_iter().take(wanted.saturating_sub(chosen + running.count())));
 
         let due = Vec::from_iter(due.into_iter().map(|(node, _)| *node));
@@ -376,13 +376,13 @@ impl Known {
         }
     }
 
-    fn setbacks(&self) -> u32 {
+    fn failures(&self) -> u32 {
         self.failures.saturating_add(self.dismissals)
     }
 
-    /// The pause doubles with each setback.
+    /// The pause doubles with each failure.
     fn is_due(&self, pause_max: Duration, now: Time) -> bool {
-        let pause = Duration::from_millis(250 << self.setbacks().min(16)).min(pause_max);
+        let pause = Duration::from_millis(250 << self.failures().min(16)).min(pause_max);
         self.dialled_at.is_none() && self.lost_at.is_none_or(|at| at.after(pause) <= now)
     }
 }

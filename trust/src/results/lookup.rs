@@ -7,7 +7,7 @@ use super::{
     Report,
     page::Load,
     table,
-    verdict::{Court, Doubt, Support},
+    verdict::{Doubt, Support, Verifier},
 };
 use crate::group::{PackageSet, catalogue::Offer};
 
@@ -38,7 +38,7 @@ impl SignedTable<'_> {
     }
 }
 
-impl<'c> Court<'c> {
+impl<'c> Verifier<'c> {
     /// Returns the tables for a set in the available reports.
     pub fn tables(self, set: NarHash) -> impl Iterator<Item = SignedTable<'c>> {
         self.signatures.iter().filter_map(move |signature| {

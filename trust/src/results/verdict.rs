@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use protocol::{id::ActionId, key::AttesterKey, name::Name, output::Output};
 use serde::{Deserialize, Serialize};
 
-use super::{Details, Entry, Report};
+use super::{Details, Report, SignedResult};
 use crate::{
     group::catalogue::Offer,
     key_status::KeyStatuses,
@@ -38,7 +38,7 @@ pub struct Support {
     /// The keys whose votes the report relies on.
     pub keys: Vec<AttesterKey>,
     /// The entry.
-    pub entry: Entry,
+    pub entry: SignedResult,
 }
 
 /// The reason why only the whole graph can decide about a package.
@@ -62,7 +62,7 @@ pub enum Doubt {
 
 /// The facts that apply to all names.
 #[derive(Clone, Copy)]
-pub struct Court<'c> {
+pub struct Verifier<'c> {
     /// The last report of each member that has signed one.
     pub signatures: &'c [Signature],
     /// The voters.
@@ -75,7 +75,7 @@ pub struct Court<'c> {
 
 impl Support {
     /// Creates the support of an entry in a key's report.
-    pub fn new(key: AttesterKey, report: &Report, entry: Entry) -> Self {
+    pub fn new(key: AttesterKey, report: &Report, entry: SignedResult) -> Self {
         Self { key, seq: report.seq, keys: report.keys.clone(), entry }
     }
 
@@ -102,7 +102,7 @@ impl Support {
     }
 }
 
-impl Court<'_> {
+impl Verifier<'_> {
     /// Fails if no entry can be relied on, whatever its name.
     pub fn check(&self) -> Result<(), Doubt> {
         if !self.policy.is_uniform() {

@@ -26,8 +26,8 @@ use trust::{
     policy::Policy,
     resolve::{Resolution, resolve},
     results::{
-        self, Details, Encoded, Entry, Package, Report, Step, page,
-        verdict::{Court, Doubt, Signature},
+        self, Details, Encoded, Package, Report, SignedResult, Step, page,
+        verdict::{Doubt, Signature, Verifier},
     },
 };
 
@@ -35,7 +35,7 @@ use crate::{
     groups::first_terms,
     resolution::{Graph, outputs_of},
     support::{Feed, NOW, cases, key, platform, roster, statement},
-    tables::Shelf,
+    tables::PageStore,
 };
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
@@ -88,7 +88,7 @@ struct History {
     set: PackageSet,
     members: Vec<Member>,
     revocations: Vec<Evidence>,
-    shelf: Shelf,
+    page_store: PageStore,
 }
 
 fn statements(evidence: &[Evidence]) -> impl Iterator<Item = &Signed> {
@@ -119,9 +119,9 @@ fn disputed(evidence: &[Evidence]) -> BTreeSet<ActionId> {
 
 impl History {
     fn new() -> Self {
-        let mut shelf = Shelf::default();
+        let mut page_store = PageStore::default();
         let offers = ["app", "tool"].map(|name| (name.into(), Some(json!({ "package": true }))));
-        let Output { nar, size } = shelf.update(None, offers.into());
+        let Output { nar, size } = page_store.update(None, offers.into());
 
         let mut terms = first_terms();
         terms.roster = json!({ "version": 1, "attesters": { "a": { "key": key("a") } } });
@@ -141,7 +141,7 @@ impl History {
             set: terms.packages.remove(0),
             members: MEMBERS.map(member).into(),
             revocations: Vec::new(),
-            shelf,
+            page_store,
         }
     }
 
@@ -241,8 +241,12 @@ impl History {
         for (name, details) in &member.finished {
             let claims =
                 |action: &ActionId| Ok::<_, Infallible>(about(&own, action).cloned().collect());
-            let Ok(entry) =
-                Entry::from_votes(self.shelf.pages.add(details), &details.steps, &statuses, claims);
+            let Ok(entry) = SignedResult::from_votes(
+                self.page_store.pages.add(details),
+                &details.steps,
+                &statuses,
+                claims,
+            );
             entries.insert(name.clone(), entry.map(|entry| json!(entry)));
         }
         let is_other = |signed: &&Signed| matches!(signed.statement().body, Body::Retract { .. });
@@ -250,7 +254,7 @@ impl History {
         let report = Report {
             seq: member.statements.len() as u64,
             keys: vec![key(MEMBERS[index])],
-            tables: [(self.set.nar, self.shelf.update(None, entries))].into(),
+            tables: [(self.set.nar, self.page_store.update(None, entries))].into(),
             disputed: Some(disputed(&known)),
             accused: BTreeSet::new(),
             statements: results::lasting(&self.group, &others)
@@ -259,14 +263,14 @@ impl History {
                 .collect(),
         };
 
-        let page = self.shelf.pages.add(&report);
+        let page = self.page_store.pages.add(&report);
         self.sign(index, results::statement(&self.group, page));
         self.members[index].report = Some((page, known));
     }
 
     /// Returns the reports, and the other evidence of a user who keeps only tails. Such a user gets the
     /// whole feed of a key that has no report, or that is revoked.
-    fn briefings(&self) -> (Vec<Signature>, Vec<Evidence>) {
+    fn checkpoints(&self) -> (Vec<Signature>, Vec<Evidence>) {
         let mut signatures = Vec::new();
         let mut evidence = self.revocations.clone();
         let statuses: KeyStatuses = self.revocations.iter().collect();
@@ -275,7 +279,7 @@ impl History {
             let key = key(name);
             let page = member.report.as_ref().map(|(page, _)| *page);
             let report: Option<Report> =
-                page.and_then(|page| page::read(&|pages| self.shelf.load(pages), page));
+                page.and_then(|page| page::read(&|pages| self.page_store.load(pages), page));
 
             let mut kept = member.statements.clone();
             if let Some(report) = report.as_ref().filter(|_| statuses.get(&key).is_none()) {
@@ -295,23 +299,23 @@ impl History {
     }
 
     fn short_way(&self, name: &str, policy: &Policy) -> Result<Details, Doubt> {
-        let (signatures, evidence) = self.briefings();
+        let (signatures, evidence) = self.checkpoints();
         let statuses = evidence.iter().collect();
-        let court = Court {
+        let verifier = Verifier {
             signatures: &signatures,
             voters: &voters(&statuses),
             statuses: &statuses,
             policy,
         };
 
-        let load = |pages: &[Output]| self.shelf.load(pages);
-        let found = court.find(&load, &self.set, name)?;
+        let load = |pages: &[Output]| self.page_store.load(pages);
+        let found = verifier.find(&load, &self.set, name)?;
         let details: Details =
-            page::read(&load, Court::agreed_details(&found.supports)?).ok_or(Doubt::Withheld)?;
+            page::read(&load, Verifier::agreed_details(&found.supports)?).ok_or(Doubt::Withheld)?;
 
         let known = details.steps.iter().flat_map(|step| about(&evidence, &step.action));
         let known = Vec::from_iter(known.filter_map(ActionClaim::from_statement));
-        court.accept(&found.offer, &found.supports, &details, &known).map(|_| details)
+        verifier.accept(&found.offer, &found.supports, &details, &known).map(|_| details)
     }
 
     fn long_way(&self, name: &str, policy: &Policy) -> Resolution {
@@ -333,7 +337,7 @@ impl History {
 
     /// Returns `true` if members disagree about a step, but no report that counts was signed in that knowledge.
     fn has_untold_dispute(&self, details: &Details) -> bool {
-        let (signatures, _) = self.briefings();
+        let (signatures, _) = self.checkpoints();
         let mut untold = disputed(&self.evidence());
         for (page, known) in self.members.iter().flat_map(|member| &member.report) {
             if signatures.iter().any(|signature| signature.page == Some(*page)) {
@@ -400,8 +404,8 @@ fn compare(
 
     // Whichever page a source withholds, the user gets the same package or none.
     let mut is_needed = false;
-    for (nar, archive) in history.shelf.pages.0.clone() {
-        history.shelf.pages.0.remove(&nar);
+    for (nar, archive) in history.page_store.pages.0.clone() {
+        history.page_store.pages.0.remove(&nar);
         match history.short_way(name, policy) {
             Ok(other) => prop_assert_eq!(&other, &details),
             Err(doubt) => {
@@ -409,7 +413,7 @@ fn compare(
                 is_needed = true;
             }
         }
-        history.shelf.pages.0.insert(nar, archive);
+        history.page_store.pages.0.insert(nar, archive);
         if is_needed {
             break;
         }

@@ -24,7 +24,7 @@ use report::exit::{CliError, Code};
 use serde_json::{Value, json};
 use store::Store;
 
-use crate::commands::node::chores::is_failed_build;
+use crate::commands::node::tasks::is_failed_build;
 
 /// Maximum time for which the demonstration waits for a node.
 const WAIT_MAX: Duration = Duration::from_mins(2);

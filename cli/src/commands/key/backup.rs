@@ -6,7 +6,7 @@ use std::{
 };
 
 use node::{
-    attest::{agreement::Agreement, audience, ties::Ties},
+    attest::{agreement::Agreement, group_settings::LocalGroupSettings, read_access},
     document,
     key::Doubt,
     machine::is_generated_config,
@@ -29,7 +29,7 @@ const SECRET_FILE: &str = "attester.secret";
 /// File name of the feed in a backup.
 const FEED_FILE: &str = "feed.evidence";
 
-const TIES_FILE: &str = "ties.json";
+const GROUP_SETTINGS_FILE: &str = "ties.json";
 
 /// Maximum size of any other file in a backup, in bytes.
 const SETTINGS_BYTES_MAX: u64 = 64 << 20;
@@ -61,7 +61,7 @@ pub(super) fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
         return Ok(output::json("backup", &data)?);
     }
     context.tell(&format!("saved the key, its feed and the settings in `{}`", dir.display()));
-    if audience::logins(context.machine.home()).0.exists() {
+    if read_access::logins(context.machine.home()).0.exists() {
         context.tell("note: the backup also has your logins for mirrors, unencrypted");
     }
     Ok(())
@@ -76,9 +76,9 @@ pub(super) fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
     import_file(context, &store, &dir.join(FEED_FILE))?;
     // The store may have joined another group, which must not be pushed to the backup's mirror.
     let has_group = context.machine.group_file().path().exists();
-    let saved = settings(context)
-        .into_iter()
-        .filter(|(name, _)| dir.join(name).exists() && !(has_group && *name == TIES_FILE));
+    let saved = settings(context).into_iter().filter(|(name, _)| {
+        dir.join(name).exists() && !(has_group && *name == GROUP_SETTINGS_FILE)
+    });
     let (kept, new): (Vec<_>, Vec<_>) = saved.partition(|(_, path)| path.exists());
     kept.iter()
         .for_each(|(_, path)| context.tell(&format!("kept the existing `{}`", path.display())));
@@ -119,8 +119,8 @@ fn settings(context: &Context) -> [(&'static str, PathBuf); 11] {
     [
         ("trust.json", context.machine.roster().path().into()),
         // The mark of a private group must arrive before the group.
-        (TIES_FILE, Ties::path(home)),
-        ("logins.json", audience::logins(home).0),
+        (GROUP_SETTINGS_FILE, LocalGroupSettings::path(home)),
+        ("logins.json", read_access::logins(home).0),
         ("splits.json", context.machine.group_files().splits_file().0),
         ("signed.json", context.machine.group_files().signed_file().0),
         // Without this file, a restored store would adopt a rule that its user has not approved.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use node::{
-    daemon::Lookout,
+    daemon::DisputeMonitor,
     judgement::TrustState,
     machine::{Call, release::verifying::sha256},
 };
@@ -27,14 +27,14 @@ const ALERTS_MAX: usize = 10_000;
 pub(super) fn raise(
     call: &Call,
     store: &Arc<Store>,
-    lookout: &mut Lookout,
+    monitor: &mut DisputeMonitor,
     log: impl Fn(&str),
 ) -> Result<(), CliError> {
-    let Some(trust) = lookout.step(call, store)? else { return Ok(()) };
+    let Some(trust) = monitor.step(call, store)? else { return Ok(()) };
     let file = records::alerts(call.machine.home());
     let mut known = file.read_or_discard::<Alert>()?;
     known.retain(|id, _| !id.starts_with(WARNING));
-    let found = texts(call, store, &trust, lookout, &known)?;
+    let found = texts(call, store, &trust, monitor, &known)?;
     found.iter().filter(|(id, _)| !known.contains_key(*id)).for_each(|(_, text)| log(text));
     if !found.iter().eq(known.iter().map(|(id, alert)| (id, &alert.text))) {
         file.change::<Alert, _>(|all| {
@@ -52,7 +52,7 @@ fn texts(
     call: &Call,
     store: &Arc<Store>,
     trust: &TrustState,
-    lookout: &Lookout,
+    monitor: &DisputeMonitor,
     known: &BTreeMap<String, Alert>,
 ) -> Result<BTreeMap<String, String>, CliError> {
     let text = |line: Line| {
@@ -87,7 +87,7 @@ fn texts(
             text(disputes::equivocation(voter)) + &format!("; {removal}"),
         );
     }
-    let disputes = lookout.disputes.iter().take(ALERTS_MAX);
+    let disputes = monitor.disputes.iter().take(ALERTS_MAX);
     let disputes = disputes.map(|(action, dispute)| Finding::new(store, *action, dispute.clone()));
     let mut disputes = disputes.collect::<Result<Vec<_>, _>>()?;
     let id = |finding: &Finding| {

@@ -40,7 +40,7 @@ impl Run {
         }
         let log = self.log.clone().unwrap_or_else(|| context.machine.home().join("node.log"));
         context.machine.create_home()?;
-        let mut duties = node::daemon::Duties::read(&call)?;
+        let mut roles = node::daemon::Roles::read(&call)?;
         // A background process cannot prompt for a passphrase.
         if self.watch
             && !crate::passphrase::has_passphrase_file()
@@ -85,9 +85,9 @@ impl Run {
             .addresses
             .iter()
             .try_for_each(|address| output::say(&output::plain(&address.to_string())))?;
-        if let Some(duties) = &mut duties {
-            duties.mirror = self.push.or(duties.mirror.take());
-            report::duties::describe(duties).iter().for_each(|line| context.tell(line));
+        if let Some(roles) = &mut roles {
+            roles.mirror = self.push.or(roles.mirror.take());
+            report::roles::describe(roles).iter().for_each(|line| context.tell(line));
             context.tell(&format!("uploads    {}", report::network::shared(&context.machine)?));
         } else if is_first {
             context.tell(&format!(

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use node::{Machine, control::NodeClient, daemon::Duties, driver::NodeStatus};
+use node::{Machine, control::NodeClient, daemon::Roles, driver::NodeStatus};
 use report::{
     conditions::{self, Condition, Kind},
     exit::CliError,
@@ -40,8 +40,8 @@ pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
     }
     let mut lines = describe(machine, &status)?;
     // The node reports invalid settings among its troubles.
-    let duties = Duties::read(&call).unwrap_or_default();
-    lines.extend(duties.iter().flat_map(report::duties::describe));
+    let roles = Roles::read(&call).unwrap_or_default();
+    lines.extend(roles.iter().flat_map(report::roles::describe));
     lines.extend(troubles.iter().map(|text| format!("warning    {text}")));
     lines.extend(alerts.iter().take(ALERTS_SHOWN_MAX).map(|text| format!("alert      {text}")));
     lines.iter().try_for_each(|line| output::say(&output::plain(line)))?;

@@ -1,4 +1,4 @@
-//! Keeps `troubles.json` equal to the current failures of the node's chores and of its network.
+//! Keeps `troubles.json` equal to the current failures of the node's tasks and of its network.
 
 use std::{
     collections::BTreeMap,
@@ -6,7 +6,7 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use node::{daemon::Kept, driver::restart::RESTARTED, net::vitals::Fault, records::Records};
+use node::{daemon::Seeded, driver::restart::RESTARTED, net::vitals::Fault, records::Records};
 use report::{
     conditions::{Condition, Kind, records},
     output,
@@ -78,26 +78,26 @@ pub(super) fn from_fault(fault: Fault, cause: &str) -> Condition {
 }
 
 /// Describes the distance between the store and the state that it works towards.
-pub(super) fn from_upkeep(kept: &Kept) -> Vec<Condition> {
+pub(super) fn from_upkeep(seeded: &Seeded) -> Vec<Condition> {
     let mut found = Vec::new();
-    if kept.lacks_room {
+    if seeded.lacks_room {
         let fact = "there is no room for all archives of the group";
         found.push(
             Condition::new(Kind::Archives, fact, "raise `seed.bytes`, or make room on the disk")
                 .about("room"),
         );
     }
-    if kept.is_blocked {
+    if seeded.is_blocked {
         let fact = "the store exceeds its limit, and the node cannot evict while a command uses it";
         found.push(
             Condition::new(Kind::Archives, fact, "end that command, such as `assize watch`")
                 .about("blocked"),
         );
     }
-    if kept.unavailable > 0 {
+    if seeded.unavailable > 0 {
         let fact = format!(
             "users need {} that no peer supplies",
-            output::count(kept.unavailable, "archive")
+            output::count(seeded.unavailable, "archive")
         );
         found.push(Condition::new(
             Kind::Archives,
@@ -105,10 +105,10 @@ pub(super) fn from_upkeep(kept: &Kept) -> Vec<Condition> {
             "ask the members and the admins to run `assize node start`",
         ));
     }
-    if let Some(first) = kept.overdue.first() {
+    if let Some(first) = seeded.overdue.first() {
         let fact = format!(
             "the current set has {} without an accepted build, such as `{}`",
-            output::count(kept.overdue.len(), "package"),
+            output::count(seeded.overdue.len(), "package"),
             protocol::plain::escape_line(first)
         );
         let remedy = "run `assize why --builtin NAME`, and ask the members whose votes are missing to run `assize node start`";

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, process::ExitCode, sync::Arc};
 
 use node::{
     control::NodeClient,
+    install_records::FaultKind,
     judgement::package_name,
     machine::{
         Call,
@@ -19,7 +20,6 @@ use node::{
     },
     namesake::{Maker, Namesake},
     provenance::JudgedProvenance,
-    trails::FaultKind,
 };
 use protocol::id::ActionId;
 use report::{

@@ -20,9 +20,9 @@ use trust::{key_status::Invalidation, roster::SELF};
 use super::{
     Live,
     board::{Board, Catalogue},
+    inventory::Inventory,
     results::outcome_name,
-    survey::Survey,
-    surveyor::Surveyor,
+    scanner::Scanner,
 };
 
 /// Maximum pause between two rounds of verdicts on packages. Only the first round is slow.
@@ -43,9 +43,9 @@ fn gauge(name: &'static str, help: &'static str, value: Option<u64>) -> Gauge {
 pub struct Monitor {
     call: Call,
     pub(super) store: Arc<Store>,
-    pub(super) board: Surveyor<Board>,
-    pub(super) catalogue: Surveyor<Catalogue>,
-    pub(super) survey: Surveyor<Survey>,
+    pub(super) board: Scanner<Board>,
+    pub(super) catalogue: Scanner<Catalogue>,
+    pub(super) inventory: Scanner<Inventory>,
     pub live: Live,
 }
 
@@ -61,19 +61,19 @@ impl Monitor {
         let board = {
             let (call, store) = shared();
             let is_first = AtomicBool::new(true);
-            Surveyor::start(VERDICTS_PAUSE_MAX, move |show| {
+            Scanner::start(VERDICTS_PAUSE_MAX, move |show| {
                 Board::take(&call, &store, is_first.swap(false, Ordering::Relaxed).then_some(show))
             })
         };
         let catalogue = {
             let (call, store) = shared();
-            Surveyor::start(VERDICTS_PAUSE_MAX, move |show| Catalogue::take(&call, &store, show))
+            Scanner::start(VERDICTS_PAUSE_MAX, move |show| Catalogue::take(&call, &store, show))
         };
-        let survey = {
+        let inventory = {
             let (call, store) = shared();
-            Surveyor::start(Duration::MAX, move |_| Survey::take(&call, &store))
+            Scanner::start(Duration::MAX, move |_| Inventory::take(&call, &store))
         };
-        Arc::new(Self { call, store, board, catalogue, survey, live: Live::default() })
+        Arc::new(Self { call, store, board, catalogue, inventory, live: Live::default() })
     }
 
     /// Returns the reason why this machine's new statements do not count, if there is one.
@@ -116,9 +116,9 @@ impl Monitor {
     }
 }
 
-fn survey_gauges(survey: &Survey) -> [Gauge; 7] {
+fn inventory_gauges(inventory: &Inventory) -> [Gauge; 7] {
     let actions = |word| {
-        Some(survey.builds.iter().filter(|build| outcome_name(&build.outcome) == word).count()
+        Some(inventory.builds.iter().filter(|build| outcome_name(&build.outcome) == word).count()
             as u64)
     };
     [
@@ -129,14 +129,18 @@ fn survey_gauges(survey: &Survey) -> [Gauge; 7] {
         gauge(
             "disagreements",
             "Actions about which builders disagree",
-            Some(survey.disagreements as u64),
+            Some(inventory.disagreements as u64),
         ),
         gauge(
             "keys_equivocated",
             "Keys of builders that have equivocated",
-            Some(survey.equivocators as u64),
+            Some(inventory.equivocators as u64),
         ),
-        gauge("store_bytes", "Size of the store", survey.usage.as_ref().map(|usage| usage.bytes())),
+        gauge(
+            "store_bytes",
+            "Size of the store",
+            inventory.usage.as_ref().map(|usage| usage.bytes()),
+        ),
     ]
 }
 
@@ -158,13 +162,13 @@ impl control::Monitor for Monitor {
     }
 
     async fn metrics(self: Arc<Self>) -> String {
-        let latest = self.survey.latest(true).await;
+        let latest = self.inventory.latest(true).await;
         let text = tokio::task::spawn_blocking(move || {
-            let survey = latest.as_deref().and_then(|survey| survey.as_ref().ok());
+            let inventory = latest.as_deref().and_then(|inventory| inventory.as_ref().ok());
             let version = concat!("{version=\"", env!("CARGO_PKG_VERSION"), "\"}");
             let mut text = encode("version", "Always 1", version, 1);
             for Gauge { name, help, value } in
-                self.gauges().into_iter().chain(survey.into_iter().flat_map(survey_gauges))
+                self.gauges().into_iter().chain(inventory.into_iter().flat_map(inventory_gauges))
             {
                 text.extend(value.map(|value| encode(name, help, "", value)));
             }

@@ -18,8 +18,8 @@ use trust::verdict::Outcome;
 
 use super::{
     board::{Board, Catalogue},
+    inventory::Inventory,
     page,
-    survey::Survey,
 };
 
 /// The latest facts for a page. The slow ones may not be ready.
@@ -27,7 +27,7 @@ pub(super) struct View<'v> {
     pub(super) store: &'v Arc<Store>,
     pub(super) board: &'v Board,
     pub(super) catalogue: Option<&'v Result<Catalogue, CliError>>,
-    pub(super) survey: Option<&'v Survey>,
+    pub(super) inventory: Option<&'v Inventory>,
 }
 
 impl View<'_> {

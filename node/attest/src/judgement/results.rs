@@ -8,7 +8,7 @@ use trust::{
     ledger::{ActionClaim, Execution},
     release::Releases,
     resolve::OutputLookup as _,
-    results::verdict::{Court, Signature},
+    results::verdict::{Signature, Verifier},
 };
 
 use super::{TrustState, is_after_feed};
@@ -16,8 +16,8 @@ use crate::outline::Outline;
 
 #[doc(hidden)]
 impl TrustState {
-    pub fn court<'c>(&'c self, signatures: &'c [Signature]) -> Court<'c> {
-        Court {
+    pub fn verifier<'c>(&'c self, signatures: &'c [Signature]) -> Verifier<'c> {
+        Verifier {
             signatures,
             voters: &self.voters,
             statuses: &self.key_statuses,

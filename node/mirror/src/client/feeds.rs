@@ -7,7 +7,7 @@ use std::{
 };
 
 use attest::{
-    briefing::{Briefing, GAP_MAX, Tail},
+    feed_checkpoint::{FeedCheckpoint, GAP_MAX, Tail},
     key::{Doubt, Keys},
     summary::Summary,
 };
@@ -198,7 +198,7 @@ impl Feed<'_> {
             return Ok(None);
         }
 
-        let known = Briefing::load(store.home(), key);
+        let known = FeedCheckpoint::load(store.home(), key);
         let mut len = known.as_ref().map_or(0, |known| known.head().len());
         let mut successor = known.and_then(|known| known.successor());
         let mut tails = Vec::from_iter(tips.values().map(|end| Tail {

@@ -81,7 +81,7 @@ impl Driver {
                 tokio::spawn(async move { reply.send(json!(held.await)) });
                 return;
             }
-            Query::Company => json!(self.company()),
+            Query::GroupPeers => json!(self.group_peers()),
             Query::Shortage(nar) => json!(self.downloads.shortage(&nar)),
         };
         let _ = reply.send(answer);

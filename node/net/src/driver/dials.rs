@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::ties::Ties;
+use attest::group_settings::LocalGroupSettings;
 use libp2p::{
     Multiaddr, PeerId,
     swarm::{DialError, dial_opts::DialOpts},
@@ -144,7 +144,7 @@ impl Driver {
         }
         self.dials.given.clear();
         named.iter().for_each(|(peers, origin)| self.dials.give(peers, *origin, own));
-        self.introduce(&Ties::read(self.store.home()).unwrap_or_default().nodes);
+        self.introduce(&LocalGroupSettings::read(self.store.home()).unwrap_or_default().nodes);
         for node in self.dials.named() {
             let behaviour = self.swarm.behaviour_mut();
             behaviour.limits.bypass_peer_id(&node);

@@ -4,8 +4,8 @@
 use std::{cmp::Reverse, path::Path, time::Duration};
 
 use attest::{
-    audience::{AdmissionFile, Audience},
     group::GroupFile,
+    read_access::{AdmissionFile, ReadAccess},
 };
 use futures::future::join_all;
 use libp2p::PeerId;
@@ -24,7 +24,7 @@ use super::{Driver, dials::parse_tickets};
 use crate::{
     classes::{Class, Setting},
     peers::{Peers, key_of},
-    query::Company,
+    query::GroupPeers,
 };
 
 /// Maximum time that a silent peer delays a command which asks for a version.
@@ -32,7 +32,7 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The store's group, as last read from its files.
 pub(super) struct Group {
-    pub(super) audience: Audience,
+    pub(super) read_access: ReadAccess,
     chain: Option<Chain>,
     /// The nodes in the current document.
     pub(super) listed: Peers,
@@ -41,12 +41,13 @@ pub(super) struct Group {
 
 impl Group {
     pub(super) fn read(home: &Path) -> Self {
-        // In this order, a concurrent change cannot pair a private document with a public audience.
+        // In this order, a concurrent change cannot pair a private document with access for
+        // everyone.
         let chain = GroupFile::new(home).read().ok().flatten().map(|group| group.chain);
         let listed =
             parse_tickets(chain.as_ref().map_or(&[], |chain| &chain.current().terms().peers));
         Self {
-            audience: Audience::read(home),
+            read_access: ReadAccess::read(home),
             chain,
             listed,
             admission: AdmissionFile::new(home).read(),
@@ -85,19 +86,19 @@ impl Group {
     }
 
     fn setting(&self) -> Setting {
-        match self.audience {
-            Audience::Everyone if self.chain.is_none() => Setting::NoGroup,
-            Audience::Everyone => Setting::Public,
-            Audience::Group(_) | Audience::Nobody => Setting::Private,
+        match self.read_access {
+            ReadAccess::Everyone if self.chain.is_none() => Setting::NoGroup,
+            ReadAccess::Everyone => Setting::Public,
+            ReadAccess::Group(_) | ReadAccess::Nobody => Setting::Private,
         }
     }
 
     /// Returns the secret of the group's passes. Anyone can compute that of a public group.
     pub(super) fn secret(&self) -> Option<Secret> {
-        match self.audience {
-            Audience::Everyone => Some(Secret::derive(self.first()?.as_bytes())),
-            Audience::Group(secret) => Some(secret),
-            Audience::Nobody => None,
+        match self.read_access {
+            ReadAccess::Everyone => Some(Secret::derive(self.first()?.as_bytes())),
+            ReadAccess::Group(secret) => Some(secret),
+            ReadAccess::Nobody => None,
         }
     }
 }
@@ -115,7 +116,7 @@ impl Driver {
         let Some((chain, own)) = self.group.chain.as_ref().zip(key_of(&self.id())) else {
             return false;
         };
-        self.group.audience == Audience::Everyone
+        self.group.read_access == ReadAccess::Everyone
             || self.group.admission.honours_passes(chain.current(), &own)
     }
 
@@ -161,13 +162,13 @@ impl Driver {
         self.classes.budget(peer).may_read
     }
 
-    pub(super) fn company(&self) -> Company {
+    pub(super) fn group_peers(&self) -> GroupPeers {
         let is_released = |peer| {
             self.group.listed.peers.contains_key(peer)
                 && self.connected[peer].conversation.is_mute()
         };
         let nodes = self.connected.keys().filter(|peer| self.is_fellow(peer) || is_released(*peer));
-        Company {
+        GroupPeers {
             nodes: nodes.map(ToString::to_string).collect(),
             announcements: self.announcements,
         }

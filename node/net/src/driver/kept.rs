@@ -12,7 +12,7 @@ use std::{
 };
 
 use attest::{
-    briefing::Briefing,
+    feed_checkpoint::FeedCheckpoint,
     judgement::{TrustState, TrustStateError},
 };
 use protocol::{
@@ -45,9 +45,9 @@ pub(super) fn followed_attesters(
         BTreeSet::from_iter(roster.chain(trust.voters().keys().map(|(key, _)| *key)).chain(own));
 
     let stored_successor = |key: &AttesterKey| trust.key_statuses().get(key)?.successor();
-    for briefing in Briefing::load_all(store.home(), keys.clone(), stored_successor) {
-        keys.insert(briefing.head().attester());
-        keys.extend(briefing.successor());
+    for checkpoint in FeedCheckpoint::load_all(store.home(), keys.clone(), stored_successor) {
+        keys.insert(checkpoint.head().attester());
+        keys.extend(checkpoint.successor());
     }
     Ok(keys)
 }

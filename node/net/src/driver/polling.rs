@@ -57,7 +57,7 @@ impl Driver {
         let is_misplaced = !self.unknown.among(self.replicator.followed()).is_empty();
         self.read_changed_group();
         self.limit_gaps();
-        if self.roster.has_changed() | self.briefings.has_changed() || is_misplaced {
+        if self.roster.has_changed() | self.checkpoints.has_changed() || is_misplaced {
             self.follow();
         }
         if self.peers.has_changed()
@@ -96,7 +96,7 @@ impl Driver {
         if old.first().is_some() && !GroupFile::new(self.store.home()).path().exists() {
             self.forget_group_nodes();
         }
-        if old.audience != self.group.audience {
+        if old.read_access != self.group.read_access {
             self.table.repeat_announcements();
         }
         self.follow();

@@ -6,7 +6,7 @@ use std::{
     collections::{HashMap, HashSet, VecDeque},
 };
 
-use attest::audience::Audience;
+use attest::read_access::ReadAccess;
 use libp2p::{
     PeerId, identify,
     kad::{self, store::RecordStore as _},
@@ -68,9 +68,9 @@ impl Table {
 impl Driver {
     /// Returns the key of an archive. That of a private group reveals nothing.
     fn table_key(&self, nar: &NarHash) -> kad::RecordKey {
-        match self.group.audience {
-            Audience::Group(secret) => kad::RecordKey::new(&secret.table_key(nar)),
-            Audience::Everyone | Audience::Nobody => kad::RecordKey::new(nar.as_bytes()),
+        match self.group.read_access {
+            ReadAccess::Group(secret) => kad::RecordKey::new(&secret.table_key(nar)),
+            ReadAccess::Everyone | ReadAccess::Nobody => kad::RecordKey::new(nar.as_bytes()),
         }
     }
 
@@ -134,7 +134,7 @@ impl Driver {
         // If the routing table is empty, no peer can store the announcement yet.
         if self.table.due.is_empty()
             || !is_reachable
-            || self.group.audience == Audience::Nobody
+            || self.group.read_access == ReadAccess::Nobody
             || kad.iter_queries().count() >= QUERIES_MAX
             || kad.kbuckets().all(|bucket| bucket.is_empty())
         {

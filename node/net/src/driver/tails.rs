@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use attest::briefing::{Briefing, GAP_MAX, TAIL_ENTRIES_MAX, Tail};
+use attest::feed_checkpoint::{FeedCheckpoint, GAP_MAX, TAIL_ENTRIES_MAX, Tail};
 use futures::future::join_all;
 use libp2p::PeerId;
 use protocol::{
@@ -51,7 +51,7 @@ impl Driver {
         self.replicator.limit_gaps(gap_max, self.now());
     }
 
-    /// Requests the end of each skipped copy, unless the store's briefing is as long.
+    /// Requests the end of each skipped copy, unless the store's feed checkpoint is as long.
     pub(super) fn request_tails(&self) -> impl Future<Output = Vec<Tail>> + use<> {
         let skipped = self.replicator.skipped();
         let home = self.store.home().to_owned();
@@ -59,8 +59,8 @@ impl Driver {
 
         async move {
             let request = async |copy: Skipped| {
-                let known =
-                    Briefing::load(&home, &copy.attester).map_or(0, |known| known.head().len());
+                let known = FeedCheckpoint::load(&home, &copy.attester)
+                    .map_or(0, |known| known.head().len());
                 let mut entries = None;
                 if known < copy.len {
                     entries =

@@ -92,7 +92,8 @@ impl Call {
         self.attempt(store, origin, evaluation, options, Intent::Build)
     }
 
-    /// Like [`Call::build_some_from`], with the intent that decides whether builds may replace downloads.
+    /// Like [`Call::build_some_from`], with the intent that decides whether builds may replace
+    /// downloads.
     fn attempt(
         &self,
         store: &Arc<Store>,
@@ -308,7 +309,7 @@ impl Call {
             }
         }
         self.machine.check_cluster(store, &realised.executed)?;
-        crate::trails::mark_refuted(store, &realised.executed)?;
+        crate::install_records::mark_refuted(store, &realised.executed)?;
         self.check_dissent(store, evaluation, roots);
         if realised.failed.is_empty() && checked == Checked::All {
             self.check_addresses(store, evaluation, roots, Stage::AfterBuild)?;

@@ -33,9 +33,9 @@ enum Attempt {
 }
 
 impl Call {
-    /// Returns the plan as soon as the signed results accept all packages. Returns `None` if the time
-    /// is up, or if only the full graph can decide. `on_wait` receives the missing packages before the
-    /// first pause.
+    /// Returns the plan as soon as the signed results accept all packages. Returns `None` if the
+    /// time is up, or if only the full graph can decide. `on_wait` receives the missing packages
+    /// before the first pause.
     #[doc(hidden)]
     pub fn plan_signed_fetch(
         &self,
@@ -105,8 +105,9 @@ impl Call {
         Ok(Attempt::Accepted(plan.with_connection(connection).into()))
     }
 
-    /// Returns `false` if the members do not build a package, or if its votes may be complete already:
-    /// this machine may have built it, and an unchanged package has those from the previous set.
+    /// Returns `false` if the members do not build a package, or if its votes may be complete
+    /// already: this machine may have built it, and an unchanged package has those from the
+    /// previous set.
     fn is_worth_waiting(&self, view: &View, set: &PackageSet, name: &str) -> Result<bool> {
         if self.has_set_files(set) || !self.may_be_built(set, name)? {
             return Ok(false);

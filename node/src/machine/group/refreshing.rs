@@ -29,8 +29,8 @@ impl Call {
         self.with(|request| request.depth = Depth::Reports).load_votes(&self.machine.store()?)
     }
 
-    /// Like [`Call::refresh`], if the group's set is the project. The user's own project may not need
-    /// the group at all.
+    /// Like [`Call::refresh`], if the group's set is the project. The user's own project may not
+    /// need the group at all.
     pub fn refresh_for(&self, project: &Project, depth: Depth) -> Result<()> {
         if !project.means_set() {
             return Ok(());
@@ -67,8 +67,8 @@ impl Call {
 
     /// Downloads the old votes that the command's refresh has skipped.
     ///
-    /// A command for the user's own project cannot know at its start whether it needs the group, and
-    /// must not wait for it in vain. Its refresh happens here, when it first needs a vote.
+    /// A command for the user's own project cannot know at its start whether it needs the group,
+    /// and must not wait for it in vain. Its refresh happens here, when it first needs a vote.
     pub fn load_votes(&self, store: &Arc<Store>) -> Result<()> {
         if self.request.refreshes_itself {
             return self.ask_mirrors(store);
@@ -100,8 +100,8 @@ impl Call {
         self.request.sync_state.last()?.mirrors()
     }
 
-    /// Repeats the refresh with the timeouts of a fetch, if a mirror's fault may have passed. Returns
-    /// `true` if it has.
+    /// Repeats the refresh with the timeouts of a fetch, if a mirror's fault may have passed.
+    /// Returns `true` if it has.
     pub(crate) fn insist(&self, store: &Arc<Store>, depth: Depth) -> Result<bool> {
         let Some(news) = self.client()?.insist(store, depth)? else { return Ok(false) };
         self.tell_news(news).map(|()| true)

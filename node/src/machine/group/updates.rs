@@ -32,8 +32,8 @@ pub fn review(call: &Call, old: Option<&Document>, new: &Document) -> Result<Vec
     call.set_updates(old, new, Comparison::Sources)
 }
 
-/// Returns the update to a waiting set. Its sources take both sets, so a user of signed results gets
-/// them only if the store has these, or with `wants_sources`.
+/// Returns the update to a waiting set. Its sources take both sets, so a user of signed results
+/// gets them only if the store has these, or with `wants_sources`.
 pub fn waiting(call: &Call, group: &Document, wants_sources: bool) -> Result<Option<SetUpdate>> {
     let has_sets = group.terms().packages.iter().all(|set| call.has_set_files(set));
     let compares_sources = wants_sources || has_sets || !call.client()?.relies_on_results()?;

@@ -84,8 +84,8 @@ impl Call {
         self.current_package(&origin, attribute, program.version.as_ref())
     }
 
-    /// Returns `None` if the version is still the `installed` one, and only the set could show whether
-    /// its build has changed.
+    /// Returns `None` if the version is still the `installed` one, and only the set could show
+    /// whether its build has changed.
     pub(crate) fn current_package(
         &self,
         origin: &PackageOrigin,
@@ -93,7 +93,7 @@ impl Call {
         installed: Option<&Name>,
     ) -> Result<Option<Current>> {
         // Older catalogues have no descriptions, but their signed results suffice here.
-        if let Some(accepted) = self.accepted_by_entries(origin, attribute)? {
+        if let Some(accepted) = self.accepted_by_results(origin, attribute)? {
             let output = program_output(&accepted).map(|output| output.nar);
             return Ok(Some(Current { version: accepted.details.package.version, output }));
         }

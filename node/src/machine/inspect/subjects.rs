@@ -95,8 +95,8 @@ pub fn find(call: &Call, store: &Arc<Store>, project: &Project, text: &str) -> R
     find_command(text).filter(|_| !is_path).map_or(Err(error), |command| finder.file(&command))
 }
 
-/// Returns the verdict on a pinned or installed program by its signed results, if the call is offline
-/// and the store lacks its graph. The skipped votes would otherwise look like missing ones.
+/// Returns the verdict on a pinned or installed program by its signed results, if the call is
+/// offline and the store lacks its graph. The skipped votes would otherwise look like missing ones.
 pub fn offline_verdict(
     call: &Call,
     store: &Arc<Store>,

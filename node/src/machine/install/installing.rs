@@ -10,31 +10,31 @@ use run::profile::{Installed, Programs, Switch};
 use store::Store;
 use tracing::debug;
 
+use crate::install_records::InstallRecord;
 use crate::machine::{
     BuildOptions, Call, Event, InstallPlan, Package, Project, Result,
     build::supply::{self, Availability, Decision, Intent, Situation},
     install::{
         candidates::{Candidate, shorten},
-        entries::Downloaded,
+        failures::{Failures, concerns_all},
         saved_bills,
-        setbacks::{Setbacks, concerns_all},
+        signed_results::Downloaded,
     },
     notice::Notice,
 };
-use crate::trails::Trail;
 
 /// A package whose output is in the store, with the facts that its installation saves.
 struct Supplied {
     package: Package,
     root: Root,
     bill: Bill,
-    trail: Option<Trail>,
+    record: Option<InstallRecord>,
 }
 
 impl Call {
     /// Switches to a new generation with the programs of a plan, and grants all their permissions.
     pub fn install(&self, plan: InstallPlan, options: &BuildOptions) -> Result<Switch> {
-        self.install_partially(plan, options, &mut Setbacks::Fatal)
+        self.install_partially(plan, options, &mut Failures::Fatal)
     }
 
     /// Like [`Call::install`], without the packages whose errors `setbacks` takes.
@@ -43,10 +43,10 @@ impl Call {
         &self,
         plan: InstallPlan,
         options: &BuildOptions,
-        setbacks: &mut Setbacks,
+        failures: &mut Failures,
     ) -> Result<Switch> {
         let seen = plan.installed.clone();
-        let (_store, programs) = self.build_programs(plan, options, setbacks)?;
+        let (_store, programs) = self.build_programs(plan, options, failures)?;
 
         let profile = self.machine.profile()?;
         let switch = profile.install(&seen, programs)?;
@@ -57,7 +57,7 @@ impl Call {
     /// Like [`Call::install`], but returns a directory of commands that lasts while the file is
     /// open.
     pub fn lend(&self, plan: InstallPlan, options: &BuildOptions) -> Result<(PathBuf, File)> {
-        let (_store, programs) = self.build_programs(plan, options, &mut Setbacks::Fatal)?;
+        let (_store, programs) = self.build_programs(plan, options, &mut Failures::Fatal)?;
         Ok(self.machine.profile()?.lend(programs)?)
     }
 
@@ -105,11 +105,11 @@ impl Call {
     }
 
     /// Returns the steps on which [`Call::obtain`] has relied.
-    fn trail(&self, candidate: &Candidate, store: &Arc<Store>) -> Result<Trail> {
+    fn record(&self, candidate: &Candidate, store: &Arc<Store>) -> Result<InstallRecord> {
         let file = candidate.release.as_ref().and_then(|found| found.file.as_ref());
         let trust = self.judgement_with(store, None, file.map_or(&[], |file| &file.evidence))?;
         let resolution = self.machine.resolve(&trust, &candidate.evaluation)?;
-        Ok(Trail::from_resolution(&resolution).detached(file.is_some()))
+        Ok(InstallRecord::from_resolution(&resolution).detached(file.is_some()))
     }
 
     /// Builds and compiles programs. Garbage collection keeps their archives while the returned
@@ -118,7 +118,7 @@ impl Call {
         &self,
         InstallPlan { candidates, .. }: InstallPlan,
         options: &BuildOptions,
-        setbacks: &mut Setbacks,
+        failures: &mut Failures,
     ) -> Result<(Arc<Store>, Programs)> {
         let store = self.machine.store()?;
         let packages = candidates
@@ -130,7 +130,7 @@ impl Call {
         // An error does not say which package has caused it. If the other packages may go on, the
         // loop below announces each package separately.
         let is_announced = announced.is_ok();
-        let may_skip_packages = matches!(setbacks, Setbacks::Collected(_))
+        let may_skip_packages = matches!(failures, Failures::Collected(_))
             && candidates.len() > 1
             && self.machine.group()?.is_some();
         let _node = match announced {
@@ -153,7 +153,7 @@ impl Call {
                 Ok(program) => {
                     programs.insert(name, program);
                 }
-                Err(error) => setbacks.take(self, &name, &from, error)?,
+                Err(error) => failures.take(self, &name, &from, error)?,
             }
         }
         Ok((store, programs))
@@ -172,9 +172,9 @@ impl Call {
             if let Some(downloaded) =
                 self.download_by_entries(&candidate.origin, &candidate.from.attribute, options)?
             {
-                let Downloaded { package, root, bill, trail, .. } = downloaded;
+                let Downloaded { package, root, bill, record, .. } = downloaded;
                 self.report_security_gaps(name, &bill);
-                return Ok(Supplied { package, root, bill, trail: Some(trail) });
+                return Ok(Supplied { package, root, bill, record: Some(record) });
             }
 
             // An earlier set may now stand in, so the name is resolved again.
@@ -191,16 +191,16 @@ impl Call {
         let call = candidate.trusting.as_ref().unwrap_or(self);
         let package = call.obtain(candidate, store, options)?;
 
-        // A local build needs no valid policy, but its trail does. If the trail is missing, the
-        // next check of the program recovers it.
-        let trail = match call.unattended().trail(candidate, store) {
-            Ok(trail) => Some(trail),
+        // A local build needs no valid policy, but its install record does. If the install record
+        // is missing, the next check of the program recovers it.
+        let record = match call.unattended().record(candidate, store) {
+            Ok(record) => Some(record),
             Err(error) => {
                 debug!(%name, %error, "cannot record the steps of a program");
                 None
             }
         };
-        Ok(Supplied { package, root: candidate.root().clone(), bill, trail })
+        Ok(Supplied { package, root: candidate.root().clone(), bill, record })
     }
 
     fn report_security_gaps(&self, program: &Name, bill: &Bill) {
@@ -217,7 +217,7 @@ impl Call {
         options: &BuildOptions,
     ) -> Result<Installed> {
         let limits = self.machine.config()?.limits;
-        let Supplied { package, root, bill, trail } =
+        let Supplied { package, root, bill, record } =
             self.supply(store, name, &candidate, options)?;
         let Root { description, version, .. } = root;
         // The program gets the access that the user has seen in the plan, however it has arrived.
@@ -241,8 +241,8 @@ impl Call {
         };
 
         saved_bills::save(&self.machine, &program, &bill)?;
-        if let Some(trail) = trail {
-            trail.save(store.home(), &program)?;
+        if let Some(record) = record {
+            record.save(store.home(), &program)?;
         }
         Ok(program)
     }

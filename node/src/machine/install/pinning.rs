@@ -18,7 +18,7 @@ use run::profile::{Installed, Profile, Programs};
 use tracing::debug;
 
 pub use self::lookup::{active, pinned, started_by};
-use super::setbacks::Setbacks;
+use super::failures::Failures;
 use crate::{
     machine::{
         BuildOptions, Call, InstallPlan, Machine, Result,
@@ -219,7 +219,7 @@ fn kept_programs(call: &Call, sets: &ToolSets<'_>, tools: &Tools) -> Result<Prog
 /// Gets the programs, grants the requests, and writes the pinned tools if they have changed.
 pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Applied> {
     let Plan { old, mut tools, sources, kept, install, consent, .. } = plan;
-    let (_store, mut programs) = call.build_programs(install, options, &mut Setbacks::Fatal)?;
+    let (_store, mut programs) = call.build_programs(install, options, &mut Failures::Fatal)?;
     for program in programs.values() {
         let name = &program.from.attribute;
         let found = pinned_tool(program, &sources[name]);

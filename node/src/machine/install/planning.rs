@@ -14,7 +14,7 @@ use crate::machine::{
     install::{
         candidates::{Candidate, Candidates, canonical, shorten},
         command_names,
-        setbacks::Setbacks,
+        failures::Failures,
     },
     notice::{HiddenCommand, Notice},
     package_name::PackageName,
@@ -106,7 +106,7 @@ impl Call {
     /// Plans the current versions of the named programs, or else of all.
     pub fn plan_upgrade(&self, names: &[Name]) -> Result<InstallPlan> {
         self.refresh_for_released_caller()?;
-        self.plan_partial_upgrade(names, &mut Setbacks::Fatal)
+        self.plan_partial_upgrade(names, &mut Failures::Fatal)
     }
 
     /// Like [`Call::plan_upgrade`], without the packages whose errors `setbacks` takes.
@@ -114,7 +114,7 @@ impl Call {
     pub fn plan_partial_upgrade(
         &self,
         names: &[Name],
-        setbacks: &mut Setbacks,
+        failures: &mut Failures,
     ) -> Result<InstallPlan> {
         let installed = self.machine.profile()?.programs()?;
         let names =
@@ -134,7 +134,7 @@ impl Call {
                 Ok(candidate) => {
                     candidates.insert(name, candidate);
                 }
-                Err(error) => setbacks.take(self, &name, &old.from, error).map_err(|error| {
+                Err(error) => failures.take(self, &name, &old.from, error).map_err(|error| {
                     InstallError::Upgrade {
                         name,
                         from: old.from.clone().into(),
@@ -155,7 +155,7 @@ impl Call {
     ) -> Result<()> {
         let project = self.project_for_program(project, attribute)?;
         let origin = self.resolve(&project, Some(attribute), Mode::Build)?;
-        if self.accepted_by_entries(&origin, attribute)?.is_some() {
+        if self.accepted_by_results(&origin, attribute)?.is_some() {
             let is_trusted = project.file.is_none();
             return self.plan_tools(
                 plan,

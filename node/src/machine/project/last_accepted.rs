@@ -18,12 +18,12 @@ use trust::{
 };
 
 use crate::{
-    lag::{self, Decision, Hindrance, Lag, SETS_BEHIND_MAX, Urgency},
+    install_records::{InstallRecord, Step},
+    lag::{self, Blocker, Decision, Lag, SETS_BEHIND_MAX, Urgency},
     machine::{
         Call, Error, MemberError, PackageOrigin, Result, error::extra::ExtraError, notice::Notice,
         own_vote::needs_own_vote, purpose::SetChoice,
     },
-    trails::{Step, Trail},
 };
 
 /// The search for the set of one package.
@@ -45,7 +45,7 @@ struct Earlier {
 
 /// A package in one set that is neither accepted nor built on this machine.
 struct Unaccepted {
-    hindrance: Hindrance,
+    blocker: Blocker,
     /// The first steps without accepted outputs.
     pending: BTreeSet<ActionId>,
 }
@@ -58,7 +58,8 @@ impl Unaccepted {
             return Ok(true);
         }
 
-        // After a step was overruled, the same set leads to other actions than those in the trail.
+        // After a step was overruled, the same set leads to other actions than those in the install
+        // record.
         let (accepted, _) = trust.outputs(&step.action, None, &step.name)?;
         Ok(accepted.is_some_and(|(outputs, _)| !step.matches(&outputs)))
     }
@@ -96,7 +97,7 @@ impl Call {
         match lag::decide(lag.urgency.is_some(), lag.is_broken(), consents) {
             Decision::Earlier => {
                 // Most packages of a new set are unchanged, and only the graph would show that.
-                let may_be_unchanged = matches!(lag.hindrance, Hindrance::Results)
+                let may_be_unchanged = matches!(lag.blocker, Blocker::Results)
                     && lag.version.is_some()
                     && lag.version == self.version_in(current, attribute);
                 if !may_be_unchanged {
@@ -175,8 +176,7 @@ impl Search<'_> {
         }
 
         // A policy that needs this machine's own build would wait for the members in vain.
-        if matches!(&newest.hindrance, Hindrance::Votes { verdict, .. } if needs_own_vote(verdict))
-        {
+        if matches!(&newest.blocker, Blocker::Votes { verdict, .. } if needs_own_vote(verdict)) {
             return Ok(None);
         }
 
@@ -203,7 +203,7 @@ impl Search<'_> {
         let lag = Lag {
             attribute: attribute.into(),
             version: call.version_in(&set, attribute),
-            hindrance: newest.hindrance,
+            blocker: newest.blocker,
             urgency: self.urgency(group, &mut delivered, &skipped)?,
         };
         Ok(Some(Earlier { set, lag }))
@@ -217,7 +217,8 @@ impl Search<'_> {
         skipped: &[PackageSet],
     ) -> Result<Option<Urgency>> {
         // The user's own policy may be stricter than the group's, or may have no such limit.
-        let policies = [self.call.compiled_policy()?, self.call.onlooker(group).compiled_policy()?];
+        let policies =
+            [self.call.compiled_policy()?, self.call.read_only_view(group).compiled_policy()?];
         let parts = policies.iter().flat_map(|policy| policy.package_policies());
         let fresh = parts.filter_map(|part| part.fresh()).min().unwrap_or_default();
 
@@ -238,7 +239,7 @@ impl Search<'_> {
         match view.signed_result(set, self.attribute)? {
             Ok(_) => Ok(None),
             Err(Doubt::Quorum) if self.stays_on_results => {
-                Ok(Some(Unaccepted { hindrance: Hindrance::Results, pending: BTreeSet::new() }))
+                Ok(Some(Unaccepted { blocker: Blocker::Results, pending: BTreeSet::new() }))
             }
             // Nothing more can be learned, so the description is that of this set.
             Err(_) if self.stays_on_results && self.call.is_offline() => Ok(None),
@@ -249,8 +250,8 @@ impl Search<'_> {
     fn unaccepted_in_graph(&self, set: &PackageSet) -> Result<Option<Unaccepted>> {
         let plan = match self.call.fetch_reads(&PackageOrigin::Group(set.clone()), self.attribute) {
             Err(Error::Eval(error)) => {
-                let hindrance = Hindrance::Evaluation(error.to_string());
-                return Ok(Some(Unaccepted { hindrance, pending: BTreeSet::new() }));
+                let blocker = Blocker::Evaluation(error.to_string());
+                return Ok(Some(Unaccepted { blocker, pending: BTreeSet::new() }));
             }
             // The output is accepted. The build repeats its download, or replaces it.
             Err(Error::Package(_)) => return Ok(None),
@@ -267,15 +268,16 @@ impl Search<'_> {
             let failed = failed_voters(&verdict);
             // A single liar must not keep users from building a fix.
             if policy.is_met_by(&failed) {
-                found = Some(Hindrance::Failure(failed.into_iter().cloned().collect()));
+                found = Some(Blocker::Failure(failed.into_iter().cloned().collect()));
                 break;
             }
-            found.get_or_insert(Hindrance::Votes { step, verdict: verdict.into() });
+            found.get_or_insert(Blocker::Votes { step, verdict: verdict.into() });
         }
-        Ok(found.map(|hindrance| Unaccepted { hindrance, pending: plan.pending }))
+        Ok(found.map(|blocker| Unaccepted { blocker, pending: plan.pending }))
     }
 
-    /// Returns `true` if the user has installed the package from this set, while it had enough votes.
+    /// Returns `true` if the user has installed the package from this set, while it had enough
+    /// votes.
     fn is_installed(&self, set: &PackageSet, package: &Unaccepted) -> Result<bool> {
         for program in self.call.machine.profile()?.programs()?.values() {
             if program.from.file.is_none()
@@ -289,12 +291,12 @@ impl Search<'_> {
     }
 
     fn is_from(&self, program: &Installed, set: &PackageSet, package: &Unaccepted) -> Result<bool> {
-        let trail = Trail::read(self.store.home(), program);
-        if let Some(trail) = &trail
-            && !matches!(package.hindrance, Hindrance::Results)
+        let record = InstallRecord::read(self.store.home(), program);
+        if let Some(record) = &record
+            && !matches!(package.blocker, Blocker::Results)
         {
             let trust = self.call.judgement(&self.store, None)?;
-            for step in &trail.steps {
+            for step in &record.steps {
                 if package.is_held_up_by(step, &trust)? {
                     return Ok(true);
                 }
@@ -302,7 +304,7 @@ impl Search<'_> {
             return Ok(false);
         }
 
-        if let Some(basis) = trail.and_then(|trail| trail.basis) {
+        if let Some(basis) = record.and_then(|record| record.basis) {
             return Ok(basis.set == set.nar);
         }
         // Without the steps of both, only the versions can be compared.

@@ -25,8 +25,8 @@ use crate::{
 pub(crate) const ROUNDS_MAX: usize = 256;
 
 impl Call {
-    /// Evaluates a request, and leaves the Git dependencies among its sets. The sources in the result
-    /// have absolute paths.
+    /// Evaluates a request, and leaves the Git dependencies among its sets. The sources in the
+    /// result have absolute paths.
     pub(crate) fn run_evaluation(
         &self,
         origin: &PackageOrigin,

@@ -8,8 +8,8 @@ use crate::machine::{
 
 #[doc(hidden)]
 impl Call {
-    /// Returns the origin of a name in a project. A package of the group may come from an earlier set,
-    /// if the call allows that.
+    /// Returns the origin of a name in a project. A package of the group may come from an earlier
+    /// set, if the call allows that.
     pub fn resolve(
         &self,
         project: &Project,

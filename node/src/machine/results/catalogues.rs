@@ -62,7 +62,8 @@ impl Call {
         Ok(PackageSet { attributes: built(&offers).cloned().collect(), ..set.clone() })
     }
 
-    /// Returns `true` if a project is a set of the group whose catalogue shows that it lacks a name.
+    /// Returns `true` if a project is a set of the group whose catalogue shows that it lacks a
+    /// name.
     pub fn lacks_offer(&self, project: &Project, name: &str) -> bool {
         let lacks = || match self.locate(project, false)? {
             PackageOrigin::Group(set) => {
@@ -140,8 +141,9 @@ impl Call {
 
     /// Returns the old and the new versions of the built packages whose entries differ.
     pub(crate) fn changed_versions(&self, old: Catalogue, new: Catalogue) -> Result<[Versions; 2]> {
-        let shelf = self.client()?.pages(&self.machine.store()?);
-        let changed = table::compare(&|pages| shelf.load(pages), Some(old.page()), new.page())?;
+        let page_store = self.client()?.pages(&self.machine.store()?);
+        let changed =
+            table::compare(&|pages| page_store.load(pages), Some(old.page()), new.page())?;
         Ok(changed.map(|entries| {
             let built = parse_offers(entries).into_iter().filter(|(_, offer)| offer.is_built);
             built.map(|(name, offer)| (name, offer.version)).collect()

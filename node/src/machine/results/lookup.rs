@@ -49,7 +49,7 @@ impl Call {
     }
 
     /// Like [`Call::signed_result`], for any origin, and without the reason.
-    pub(crate) fn accepted_by_entries(
+    pub(crate) fn accepted_by_results(
         &self,
         origin: &PackageOrigin,
         attribute: &str,

@@ -22,8 +22,8 @@ use super::{
     signed_programs::SignedProgram,
 };
 use crate::{
+    install_records::{Fault, FaultKind, InstallRecord, Step},
     machine::{Call, Error, Result, notice::Notice, package_name::PackageName},
-    trails::{Fault, FaultKind, Step, Trail},
 };
 
 /// Returns the faults of the pinned and installed programs.
@@ -86,9 +86,9 @@ pub(crate) fn signed_verdict(
     listing: &Listing,
 ) -> Result<Option<SignedVerdict>> {
     let Some(program) = listing.program() else { return Ok(None) };
-    let Some(trail) = Trail::read(store.home(), program) else { return Ok(None) };
+    let Some(record) = InstallRecord::read(store.home(), program) else { return Ok(None) };
     let reports = ageless_reports(call, store)?;
-    let Some(signed) = SignedProgram::new(&reports, &trail) else { return Ok(None) };
+    let Some(signed) = SignedProgram::new(&reports, &record) else { return Ok(None) };
 
     Ok(Some(SignedVerdict {
         command: listing.name.clone(),
@@ -96,7 +96,7 @@ pub(crate) fn signed_verdict(
         package: signed.last.name.clone(),
         action: signed.last.action,
         verdict: signed.verdict(),
-        fault: judge_with_reports(call, store, listing, &trail)?.map(|fault| fault.kind),
+        fault: judge_with_reports(call, store, listing, &record)?.map(|fault| fault.kind),
     }))
 }
 
@@ -110,7 +110,7 @@ fn ageless_reports(call: &Call, store: &Arc<Store>) -> Result<Reports> {
 /// builders then need not wait for the store.
 fn are_independent_of_votes(call: &Call, programs: &[Listing]) -> Result<bool> {
     let are_local = programs.iter().filter_map(Listing::program).all(|program| {
-        Trail::read(call.machine.home(), program).is_some_and(|trail| trail.is_local)
+        InstallRecord::read(call.machine.home(), program).is_some_and(|record| record.is_local)
     });
     Ok(programs.is_empty() || (are_local && call.attesters()?.is_empty()))
 }
@@ -138,46 +138,51 @@ pub fn judge(
     listing: &Listing,
 ) -> Result<Option<Fault>> {
     let Some(program) = listing.program() else { return Ok(None) };
-    let trail = match Trail::read(store.home(), program) {
-        Some(trail) => trail,
-        None => recover_trail(call, store, trust, listing, program)?,
+    let record = match InstallRecord::read(store.home(), program) {
+        Some(record) => record,
+        None => recover_record(call, store, trust, listing, program)?,
     };
 
     let worst = if let PackageName::Link(author) = PackageName::from_installed(program)? {
-        worst_fault(call.trusting(&author)?.judgement(store, None)?, listing, &trail)?
-    } else if trail.basis.is_some() || has_briefings(store) {
-        judge_with_reports(call, store, listing, &trail)?
+        worst_fault(call.trusting(&author)?.judgement(store, None)?, listing, &record)?
+    } else if record.basis.is_some() || has_checkpoints(store) {
+        judge_with_reports(call, store, listing, &record)?
     } else {
-        worst_fault(trust.clone(), listing, &trail)?
+        worst_fault(trust.clone(), listing, &record)?
     };
 
     let is_false = worst.as_ref().is_some_and(|fault| fault.kind == FaultKind::False);
-    // A trail that could not be recovered has no steps, and must not clear a refuted program.
-    if !trail.steps.is_empty() {
+    // An install record that could not be recovered has no steps, and must not clear a refuted
+    // program.
+    if !record.steps.is_empty() {
         refuted::set(store.home(), &program.fingerprint(), is_false)?;
     }
     Ok(worst)
 }
 
-fn has_briefings(store: &Store) -> bool {
-    attest::briefing::directory(store.home()).exists()
+fn has_checkpoints(store: &Store) -> bool {
+    attest::feed_checkpoint::directory(store.home()).exists()
 }
 
-fn worst_fault(trust: TrustState, listing: &Listing, trail: &Trail) -> Result<Option<Fault>> {
-    Ok(step_faults(trust, listing, trail)?.into_iter().min_by_key(|fault| fault.kind))
+fn worst_fault(
+    trust: TrustState,
+    listing: &Listing,
+    record: &InstallRecord,
+) -> Result<Option<Fault>> {
+    Ok(step_faults(trust, listing, record)?.into_iter().min_by_key(|fault| fault.kind))
 }
 
-fn step_faults(trust: TrustState, listing: &Listing, trail: &Trail) -> Result<Vec<Fault>> {
+fn step_faults(trust: TrustState, listing: &Listing, record: &InstallRecord) -> Result<Vec<Fault>> {
     // A laptop that was offline for a month has no reason to distrust its programs.
     let trust = trust.map_policy(Policy::ageless);
 
     let mut faults = Vec::new();
-    for step in &trail.steps {
+    for step in &record.steps {
         faults.extend(judge_step(&trust, listing, step)?);
     }
 
     // The votes in a release file may not be in the store, so their absence is no fault.
-    if trail.is_detached {
+    if record.is_detached {
         faults.retain(|fault| fault.kind != FaultKind::Unaccepted);
     }
     Ok(faults)
@@ -189,15 +194,15 @@ fn judge_with_reports(
     call: &Call,
     store: &Arc<Store>,
     listing: &Listing,
-    trail: &Trail,
+    record: &InstallRecord,
 ) -> Result<Option<Fault>> {
     let reports = ageless_reports(call, store)?;
-    let signed = SignedProgram::new(&reports, trail);
+    let signed = SignedProgram::new(&reports, record);
 
     let mut trust = reports.trust.clone();
-    let mut faults = step_faults(trust.clone(), listing, trail)?;
-    let is_doubted =
-        reports.court().check().is_err() || signed.as_ref().is_some_and(SignedProgram::is_doubted);
+    let mut faults = step_faults(trust.clone(), listing, record)?;
+    let is_doubted = reports.verifier().check().is_err()
+        || signed.as_ref().is_some_and(SignedProgram::is_doubted);
 
     if call.offline_client().partial_feed(store)?.is_some() {
         // The signed results take the place of the votes that the store has skipped.
@@ -207,7 +212,8 @@ fn judge_with_reports(
             });
         }
 
-        let disputed = trail.steps.iter().find(|step| reports.court().is_disputed(&step.action));
+        let disputed =
+            record.steps.iter().find(|step| reports.verifier().is_disputed(&step.action));
         if let Some(step) = disputed {
             faults.push(fault(listing, FaultKind::Disputed, step.action, Vec::new()));
         }
@@ -215,15 +221,16 @@ fn judge_with_reports(
         if (is_doubted || !faults.is_empty()) && !call.is_offline() {
             call.load_votes(store)?;
             trust = call.judgement(store, None)?;
-            faults = step_faults(trust.clone(), listing, trail)?;
+            faults = step_faults(trust.clone(), listing, record)?;
         }
     }
 
-    // Made-up steps attract no dissent, so a trail without faults still needs two more checks.
+    // Made-up steps attract no dissent, so an install record without faults still needs two more
+    // checks.
     if faults.is_empty()
         && let Some(signed) = signed
     {
-        if let Some(real) = signed.real_trail(call, &trust, listing, is_doubted)? {
+        if let Some(real) = signed.real_record(call, &trust, listing, is_doubted)? {
             faults = step_faults(trust, listing, &real)?;
         }
 
@@ -259,15 +266,15 @@ fn judge_step(trust: &TrustState, listing: &Listing, step: &Step) -> Result<Opti
     Ok(kind.map(|kind| fault(listing, kind, step.action, dissenters)))
 }
 
-/// Finds the steps of a program without a saved trail, such as one that an earlier version of
-/// Assize has installed. Uses its recipe, or else any vote for its bytes.
-fn recover_trail(
+/// Finds the steps of a program without a saved install record, such as one that an earlier version
+/// of Assize has installed. Uses its recipe, or else any vote for its bytes.
+fn recover_record(
     call: &Call,
     store: &Arc<Store>,
     trust: &TrustState,
     listing: &Listing,
     program: &Installed,
-) -> Result<Trail> {
+) -> Result<InstallRecord> {
     let mut steps = Vec::new();
     let (name, action) = match &listings::judge(call, trust, listing)? {
         Some(package) if let Some(last) = package.last_step() => {
@@ -281,17 +288,17 @@ fn recover_trail(
         _ => match producers::find(call, store, &Wanted::Output(program.nar)) {
             Ok(Some(origin)) => (Name::unknown(), origin.action),
             // The votes may arrive later, so nothing is saved.
-            Ok(None) => return Ok(Trail::new(steps)),
+            Ok(None) => return Ok(InstallRecord::new(steps)),
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(error) => {
                 debug!(%error, "cannot find the producer of a program");
-                return Ok(Trail::new(steps));
+                return Ok(InstallRecord::new(steps));
             }
         },
     };
 
     steps.push(Step { name, action, outputs: vec![program.nar] });
-    let trail = Trail::new(steps);
-    trail.save(store.home(), program)?;
-    Ok(trail)
+    let record = InstallRecord::new(steps);
+    record.save(store.home(), program)?;
+    Ok(record)
 }

@@ -1,7 +1,7 @@
 //! Judges a program whose installation relied on the members' signed results, which are the
 //! *entries* of their reports. The installation saved the steps that those entries list, as the
-//! program's *trail*. Dishonest members may have made up these steps. No honest member would ever
-//! vote on such steps, so the votes on the trail alone cannot reveal the lie.
+//! program's *install record*. Dishonest members may have made up these steps. No honest member
+//! would ever vote on such steps, so the votes on the install record alone cannot reveal the lie.
 
 use std::collections::BTreeSet;
 
@@ -22,13 +22,13 @@ use super::{
     packages::JudgedPackage,
 };
 use crate::{
+    install_records::{Basis, InstallRecord, Step},
     machine::{Call, Error, Result},
-    trails::{Basis, Step, Trail},
 };
 
 pub(super) struct SignedProgram<'p> {
     reports: &'p Reports,
-    trail: &'p Trail,
+    record: &'p InstallRecord,
     basis: &'p Basis,
     pub(super) last: &'p Step,
     /// The entries that the members have for the program's name now.
@@ -39,10 +39,10 @@ pub(super) struct SignedProgram<'p> {
 
 impl<'p> SignedProgram<'p> {
     /// Returns `None` for a program whose installation relied on the votes for each of its steps.
-    pub(super) fn new(reports: &'p Reports, trail: &'p Trail) -> Option<Self> {
-        let (basis, last) = trail.basis.as_ref().zip(trail.steps.last())?;
+    pub(super) fn new(reports: &'p Reports, record: &'p InstallRecord) -> Option<Self> {
+        let (basis, last) = record.basis.as_ref().zip(record.steps.last())?;
         let mut signed =
-            Self { reports, trail, basis, last, current: Vec::new(), is_withheld: false };
+            Self { reports, record, basis, last, current: Vec::new(), is_withheld: false };
 
         // If a page of one member's table is unavailable, the other members' entries still count.
         let wanted = Vec::from_iter(
@@ -79,7 +79,7 @@ impl<'p> SignedProgram<'p> {
     pub(super) fn verdict(&self) -> Verdict {
         let repeated = self.current.iter().filter(|support| self.matches_installation(support));
         let supports = Vec::from_iter(self.basis.supports.iter().chain(repeated).cloned());
-        self.reports.court().count(&supports, &self.last.action)
+        self.reports.verifier().count(&supports, &self.last.action)
     }
 
     /// Returns `true` if the entries still satisfy the policy, or if one is unreadable. In both
@@ -108,15 +108,15 @@ impl<'p> SignedProgram<'p> {
         support.stands(trust.key_statuses()) && !self.last.matches(&outputs)
     }
 
-    /// Evaluates the package, and returns its steps if they differ from those in the saved trail.
-    /// Downloads the package set only if `is_doubted` is `true`.
-    pub(super) fn real_trail(
+    /// Evaluates the package, and returns its steps if they differ from those in the saved install
+    /// record. Downloads the package set only if `is_doubted` is `true`.
+    pub(super) fn real_record(
         &self,
         call: &Call,
         trust: &TrustState,
         listing: &Listing,
         is_doubted: bool,
-    ) -> Result<Option<Trail>> {
+    ) -> Result<Option<InstallRecord>> {
         let Some(program) = listing.program() else { return Ok(None) };
         if self.basis.is_confirmed {
             return Ok(None);
@@ -142,18 +142,18 @@ impl<'p> SignedProgram<'p> {
             }
         };
 
-        let signed = BTreeSet::from_iter(self.trail.steps.iter().map(|step| step.action));
+        let signed = BTreeSet::from_iter(self.record.steps.iter().map(|step| step.action));
         let last = package.last_step();
         if last.is_some_and(|last| last.action == self.last.action) {
             let basis = Basis { is_confirmed: true, ..self.basis.clone() };
-            self.trail.with_basis(basis).save(call.machine.home(), program)?;
+            self.record.with_basis(basis).save(call.machine.home(), program)?;
             return Ok(None);
         }
         if package.steps.iter().all(|step| signed.contains(&step.action)) {
             return Ok(None);
         }
 
-        let real = evaluated_trail(&package, program.nar);
+        let real = evaluated_record(&package, program.nar);
         if last.is_some() {
             real.save(call.machine.home(), program)?;
         }
@@ -161,9 +161,9 @@ impl<'p> SignedProgram<'p> {
     }
 }
 
-/// Returns the trail of a package that is claimed to give the `installed` archive. That archive
-/// stands for the outputs of the last step, and of any step that nobody has built.
-fn evaluated_trail(package: &JudgedPackage, installed: NarHash) -> Trail {
+/// Returns the install record of a package that is claimed to give the `installed` archive. That
+/// archive stands for the outputs of the last step, and of any step that nobody has built.
+fn evaluated_record(package: &JudgedPackage, installed: NarHash) -> InstallRecord {
     let last_action = package.last_step().map(|last| last.action);
     let steps = package.steps.iter().map(|step| {
         if let Some(outputs) = &step.outputs
@@ -174,5 +174,5 @@ fn evaluated_trail(package: &JudgedPackage, installed: NarHash) -> Trail {
             Step { name: step.name.clone(), action: step.action, outputs: vec![installed] }
         }
     });
-    Trail::new(steps.collect())
+    InstallRecord::new(steps.collect())
 }

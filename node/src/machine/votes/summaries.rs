@@ -25,8 +25,8 @@ use super::{
     listings::{self, Listing},
     packages::{JudgedPackage, Status},
 };
+use crate::install_records::{Fault, FaultKind, InstallRecord};
 use crate::machine::{Call, Error, PackageOrigin, Result};
-use crate::trails::{Fault, FaultKind, Trail};
 
 /// Maximum age of a current summary, in seconds. Votes become stale without any new statement.
 const AGE_MAX: u64 = 3600;
@@ -251,11 +251,11 @@ pub fn for_signed_program(
     listing: &Listing,
 ) -> Option<(Summary, Vec<ActionId>)> {
     let program = listing.program()?;
-    let Trail { steps, basis, .. } = Trail::read(call.machine.home(), program)?;
+    let InstallRecord { steps, basis, .. } = InstallRecord::read(call.machine.home(), program)?;
     let verdict = trust
         .clone()
         .map_policy(Policy::ageless)
-        .court(&[])
+        .verifier(&[])
         .count(&basis?.supports, &steps.last()?.action);
 
     let summary = Summary {
@@ -275,7 +275,7 @@ fn listed_version(call: &Call, set: &PackageSet, listing: &Listing) -> Result<Op
 /// Like [`summarize`], for the current set under the group's own policy.
 pub fn for_group(call: &Call, store: &Arc<Store>, time: Duration) -> Result<Vec<Row>> {
     let Some(group) = call.machine.group()? else { return Ok(Vec::new()) };
-    summarize(&call.onlooker(&group), store, group.packages(attest::now()), time)
+    summarize(&call.read_only_view(&group), store, group.packages(attest::now()), time)
 }
 
 /// Returns `true` if some of the group's statements are only requested when a verdict needs them.

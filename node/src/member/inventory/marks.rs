@@ -1,18 +1,18 @@
-//! Reads and prunes the marks in the [`Stock`]. They record which archives belong to the group, and
-//! which of those garbage collection must spare.
+//! Reads and prunes the marks in the [`RetentionMarks`]. They record which archives belong to the
+//! group, and which of those garbage collection must spare.
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
 use protocol::{id::bare, output::Output};
 use store::{
     LookupError, Store,
-    stock::{Role, Stock},
+    retention::{RetentionMarks, Role},
 };
 use sync::RECENT_SETS;
 use tracing::debug;
 use trust::group::Document;
 
-use super::{Examiner, live_sets};
+use super::{Scanner, live_sets};
 use crate::machine::{Call, Result};
 use crate::member::upkeep::{Age, Set, Stored};
 
@@ -22,14 +22,14 @@ const ALL_SOURCES: &str = "sources";
 
 /// Returns the store's archives, newest first.
 pub(crate) fn stored(store: &Store, group: &Document) -> Result<Vec<Stored>, LookupError> {
-    let stock = Stock::new(store.home());
-    let roles = stock.roles()?;
+    let marks = RetentionMarks::new(store.home());
+    let roles = marks.roles()?;
 
     // The archives of the live sets stay even while a dissent or a failed evaluation hides them
-    // from the survey.
+    // from the inventory.
     let mut fixed = store.roots()?;
     for set in live_sets(group) {
-        fixed.extend(stock.list(&bare(&set.nar))?);
+        fixed.extend(marks.list(&bare(&set.nar))?);
     }
 
     let mut archives = store.archives()?;
@@ -47,22 +47,22 @@ pub(crate) fn stored(store: &Store, group: &Document) -> Result<Vec<Stored>, Loo
     Ok(stored)
 }
 
-/// Marks the archives of one old set that this store has never examined, as after an upgrade from a
+/// Marks the archives of one old set that this store has never scanned, as after an upgrade from a
 /// version of Assize that wrote no marks. Returns `false` if there is no such set.
 pub(crate) fn mark_old_set(call: &Call, store: &Arc<Store>, group: &Document) -> Result<bool> {
-    let stock = Stock::new(store.home());
-    let roles = stock.roles().map_err(LookupError::from)?;
+    let marks = RetentionMarks::new(store.home());
+    let roles = marks.roles().map_err(LookupError::from)?;
     let mut old = call.offline_client().known_sets()?.into_iter().skip(1 + RECENT_SETS);
     let Some(set) = old.find(|set| !roles.contains_key(&set.nar) && store.contains(&set.nar))
     else {
         return Ok(false);
     };
 
-    let examiner = Examiner::new(call, store, group)?;
+    let scanner = Scanner::new(call, store, group)?;
     match call.within_store().with_list(&set) {
         Ok(listed) => {
             for attribute in &listed.attributes {
-                examiner.examine(&set, attribute)?;
+                scanner.scan(&set, attribute)?;
             }
         }
         // The store may lack the catalogue. The set is marked anyway, or the next call would choose
@@ -70,31 +70,31 @@ pub(crate) fn mark_old_set(call: &Call, store: &Arc<Store>, group: &Document) ->
         Err(error) => debug!(%error, "cannot list the packages of an old set"),
     }
 
-    stock.add(Role::Source, [set.nar])?;
+    marks.add(Role::Source, [set.nar])?;
     Ok(true)
 }
 
 /// Returns `true` if the store has served as a seed node, even if the node is now stopped or
 /// unreachable.
 pub(crate) fn has_seeded(store: &Store) -> Result<bool, LookupError> {
-    Ok(!Stock::new(store.home()).list(ALL_SOURCES)?.is_empty())
+    Ok(!RetentionMarks::new(store.home()).list(ALL_SOURCES)?.is_empty())
 }
 
 /// Lets garbage collection take the outputs of old sets. A seed node still spares their sources.
 pub(crate) fn release_old_sets(store: &Store, sets: &[Set], is_seed: bool) -> Result<()> {
-    let stock = Stock::new(store.home());
+    let marks = RetentionMarks::new(store.home());
     let used = sets.iter().filter(|set| set.age != Age::Old || !set.packages.is_empty());
     let mut lists = BTreeSet::from_iter(used.map(|set| bare(&set.archive.nar)));
 
     if is_seed {
-        let mut sources = stock.roles().map_err(LookupError::from)?;
+        let mut sources = marks.roles().map_err(LookupError::from)?;
         sources.retain(|_, role| *role == Role::Source);
-        stock.spare(
+        marks.spare(
             ALL_SOURCES,
             sources.into_keys().chain(sets.iter().map(|set| set.archive.nar)),
         )?;
         lists.insert(ALL_SOURCES.into());
     }
 
-    Ok(stock.retain_lists(&lists).map_err(LookupError::from)?)
+    Ok(marks.retain_lists(&lists).map_err(LookupError::from)?)
 }

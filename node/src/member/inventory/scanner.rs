@@ -1,4 +1,4 @@
-//! Finds the archives of one package, checks them, and marks them in the [`Stock`].
+//! Finds the archives of one package, checks them, and marks them in the [`RetentionMarks`].
 
 use std::{
     collections::BTreeMap,
@@ -18,7 +18,7 @@ use protocol::{
 };
 use store::{
     GetError, Store,
-    stock::{Role, Stock},
+    retention::{RetentionMarks, Role},
 };
 use tracing::{debug, warn};
 use trust::{
@@ -33,27 +33,27 @@ use crate::machine::{
 };
 use crate::member::upkeep::Package;
 
-/// Examines packages by the votes that the store has now.
-pub(crate) struct Examiner<'s> {
-    pub(super) onlooker: Call,
+/// Scans packages by the votes that the store has now.
+pub(crate) struct Scanner<'s> {
+    pub(super) read_only_view: Call,
     pub(super) store: &'s Arc<Store>,
     pub(super) group: Document,
     pub(super) trust: TrustState,
 }
 
-/// A package, with the facts that tell when it must be examined again.
+/// A package, with the facts that tell when it must be scanned again.
 #[derive(Default)]
-pub(crate) struct Examined {
+pub(crate) struct Scanned {
     pub(crate) package: Package,
     /// The next actions with unknown outputs, with the names by which the policy knows them.
     unknown: BTreeMap<ActionId, Name>,
     /// The actions that this machine has executed, and that lack the votes of others.
     unconfirmed: BTreeMap<ActionId, Name>,
-    /// `None` if the examination is incomplete, for example because it waits for a download.
+    /// `None` if the scan is incomplete, for example because it waits for a download.
     judged_at: Option<Instant>,
 }
 
-impl Examined {
+impl Scanned {
     /// Returns `false` if another evaluation is due. Votes arrive for hours while the members build
     /// a set, and each of them concerns only a few packages.
     pub(super) fn is_current(&self, trust: &TrustState, lifetime: Duration) -> bool {
@@ -61,7 +61,7 @@ impl Examined {
             return false;
         }
 
-        // An action that cannot be judged counts as changed. The next examination logs the error.
+        // An action that cannot be judged counts as changed. The next scan logs the error.
         if !self.unknown.is_empty() {
             return self
                 .unknown
@@ -79,8 +79,8 @@ impl Examined {
     }
 
     fn from_resolution(evaluation: &Evaluation, resolution: &Resolution) -> Self {
-        let mut examined = Self::default();
-        let Self { package, unknown, unconfirmed, .. } = &mut examined;
+        let mut scanned = Self::default();
+        let Self { package, unknown, unconfirmed, .. } = &mut scanned;
         package.steps.extend(evaluation.sources.iter().map(|source| source.hash));
 
         for node in &resolution.nodes {
@@ -107,17 +107,17 @@ impl Examined {
 
         package.is_accepted =
             !evaluation.is_incomplete && unknown.is_empty() && unconfirmed.is_empty();
-        examined
+        scanned
     }
 }
 
-impl<'s> Examiner<'s> {
+impl<'s> Scanner<'s> {
     pub(crate) fn new(call: &Call, store: &'s Arc<Store>, group: &Document) -> Result<Self> {
-        let onlooker = call.onlooker(group);
+        let read_only_view = call.read_only_view(group);
         // Stale votes count here, so that the archives are still there when the members return from
         // a long holiday.
-        let trust = onlooker.judgement(store, None)?.map_policy(Policy::ageless);
-        Ok(Self { onlooker, store, group: group.clone(), trust })
+        let trust = read_only_view.judgement(store, None)?.map_policy(Policy::ageless);
+        Ok(Self { read_only_view, store, group: group.clone(), trust })
     }
 
     /// Returns `true` if a set can be evaluated. Restores its archive if only the cache has its
@@ -127,7 +127,9 @@ impl<'s> Examiner<'s> {
             return true;
         }
 
-        let Some(tree) = Tree::find(self.onlooker.machine.cache(), &set.nar) else { return false };
+        let Some(tree) = Tree::find(self.read_only_view.machine.cache(), &set.nar) else {
+            return false;
+        };
 
         // After a failure, the plan still lists the archive as missing.
         if self.store.is_shared_nar(&set.nar)
@@ -150,27 +152,27 @@ impl<'s> Examiner<'s> {
     }
 
     /// Evaluates a package, and checks and marks its archives. Fails only if it is interrupted.
-    pub(crate) fn examine(&self, set: &PackageSet, attribute: &str) -> Result<Examined> {
-        let mut examined = match self.evaluate(set, attribute) {
-            Ok(examined) => examined,
+    pub(crate) fn scan(&self, set: &PackageSet, attribute: &str) -> Result<Scanned> {
+        let mut scanned = match self.evaluate(set, attribute) {
+            Ok(scanned) => scanned,
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             // The package counts as neither built nor accepted, and a member's build reports the
             // error.
             Err(error) => {
                 debug!(attribute, %error, "cannot examine a package");
-                Examined::default()
+                Scanned::default()
             }
         };
 
-        examined.package.attribute = attribute.into();
-        if !self.check_and_mark(set, &mut examined.package) {
-            examined.judged_at = None;
+        scanned.package.attribute = attribute.into();
+        if !self.check_and_mark(set, &mut scanned.package) {
+            scanned.judged_at = None;
         }
-        Ok(examined)
+        Ok(scanned)
     }
 
     /// Checks and marks the archives of a package that comes from the members' tables.
-    pub(crate) fn take_stock(&self, set: &PackageSet, mut package: Package) -> Package {
+    pub(crate) fn mark_archives(&self, set: &PackageSet, mut package: Package) -> Package {
         self.check_and_mark(set, &mut package);
         package
     }
@@ -193,59 +195,60 @@ impl<'s> Examiner<'s> {
 
     /// Marks the pages of a catalogue as sources, because only the admins can make them again.
     pub(super) fn mark_catalogue(&self, set: &PackageSet, pages: &[Output]) {
-        let stock = Stock::new(self.store.home());
+        let marks = RetentionMarks::new(self.store.home());
         let nars = pages.iter().map(|page| page.nar);
 
-        let spared = stock.spare(&bare(&set.nar), nars.clone());
-        if let Err(error) = spared.and_then(|()| stock.add(Role::Source, nars)) {
+        let spared = marks.spare(&bare(&set.nar), nars.clone());
+        if let Err(error) = spared.and_then(|()| marks.add(Role::Source, nars)) {
             debug!(%error, "cannot mark the pages of a catalogue");
         }
     }
 
     fn mark(&self, set: &PackageSet, package: &Package) -> io::Result<()> {
-        let stock = Stock::new(self.store.home());
-        stock.spare(
+        let marks = RetentionMarks::new(self.store.home());
+        marks.spare(
             &bare(&set.nar),
             package.archives().map(|archive| archive.nar).chain([set.nar]),
         )?;
-        stock.add(Role::Source, package.sources.iter().map(|source| source.nar))?;
-        stock.add(Role::Output, package.outputs.iter().map(|output| output.nar))?;
-        stock.add(Role::Step, package.steps.iter().copied())
+        marks.add(Role::Source, package.sources.iter().map(|source| source.nar))?;
+        marks.add(Role::Output, package.outputs.iter().map(|output| output.nar))?;
+        marks.add(Role::Step, package.steps.iter().copied())
     }
 
     /// Evaluates a package as far as the archives in the store allow.
-    fn evaluate(&self, set: &PackageSet, attribute: &str) -> Result<Examined> {
-        let Self { onlooker, store, trust, .. } = self;
-        onlooker.set_tree(set)?;
+    fn evaluate(&self, set: &PackageSet, attribute: &str) -> Result<Scanned> {
+        let Self { read_only_view, store, trust, .. } = self;
+        read_only_view.set_tree(set)?;
         let origin = PackageOrigin::Group(set.clone());
         let mut read = Vec::new();
 
         for _ in 0..ROUNDS_MAX {
-            let evaluation = match onlooker.evaluate_in(&origin, Some(attribute), Mode::Build) {
+            let evaluation = match read_only_view.evaluate_in(&origin, Some(attribute), Mode::Build)
+            {
                 Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
                 evaluated => evaluated?,
             };
 
-            let resolution = onlooker.machine.resolve(trust, &evaluation)?;
-            let mut examined = Examined::from_resolution(&evaluation, &resolution);
-            examined.package.outputs.append(&mut read);
+            let resolution = read_only_view.machine.resolve(trust, &evaluation)?;
+            let mut scanned = Scanned::from_resolution(&evaluation, &resolution);
+            scanned.package.outputs.append(&mut read);
 
             if !evaluation.is_incomplete || !resolution.is_complete() {
-                examined.package.is_voted = self.has_voted(&resolution)?;
-                examined.judged_at = Some(Instant::now());
-                return Ok(examined);
+                scanned.package.is_voted = self.has_voted(&resolution)?;
+                scanned.judged_at = Some(Instant::now());
+                return Ok(scanned);
             }
 
             // The evaluation has stopped to read these outputs, and can go on only if they are
             // here.
-            if !examined.package.outputs.iter().all(|output| self.has_intact(&output.nar)) {
-                return Ok(examined);
+            if !scanned.package.outputs.iter().all(|output| self.has_intact(&output.nar)) {
+                return Ok(scanned);
             }
 
             let roots = resolution.nodes.iter().filter(|node| node.root);
             let roots = roots.filter_map(|node| Some((node.derivation, node.state.outputs()?)));
-            onlooker.machine.save_answers(store, &evaluation, &roots.collect(), true)?;
-            read = examined.package.outputs;
+            read_only_view.machine.save_answers(store, &evaluation, &roots.collect(), true)?;
+            read = scanned.package.outputs;
         }
         Err(ProjectError::TooManyRounds(ROUNDS_MAX).into())
     }
@@ -253,7 +256,7 @@ impl<'s> Examiner<'s> {
     /// Returns `true` if this machine has executed and shared every step, and has a valid vote on
     /// it.
     fn has_voted(&self, resolution: &Resolution) -> Result<bool> {
-        let own = self.onlooker.machine.keys().attesters()?;
+        let own = self.read_only_view.machine.keys().attesters()?;
         let statuses = attest::key_statuses(self.store, own.iter().copied())?;
 
         for node in &resolution.nodes {

@@ -101,7 +101,7 @@ impl EnvelopePush<'_> {
     /// Returns the names of the member's entries that contain one of `votes`.
     fn names_of(&self, votes: &BTreeMap<ActionId, Signed>) -> Result<Vec<String>> {
         let reports =
-            self.call.within_store().onlooker(self.group).client()?.reports(self.store)?;
+            self.call.within_store().read_only_view(self.group).client()?.reports(self.store)?;
         let wanted = Vec::from_iter(votes.values().map(|vote| json!(Encoded::from(vote))));
 
         let mut names = Vec::new();

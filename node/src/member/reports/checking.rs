@@ -23,7 +23,7 @@ use trust::{
     group::{Document, PackageSet},
     ledger::Voters,
     results::{
-        self, Details, Entry,
+        self, Details, SignedResult,
         lookup::SignedTable,
         table::{self, Entries},
         verdict::{Doubt, Support},
@@ -207,9 +207,10 @@ impl Checker<'_> {
     fn is_backed_by_votes(&self, support: &Support, details: &Details) -> Result<bool> {
         let entry = &support.entry;
         let statuses = self.reports.trust.key_statuses();
-        let expected = Entry::from_votes(entry.details, &details.steps, statuses, |action| {
-            self.earlier_claims(support, action)
-        })?;
+        let expected =
+            SignedResult::from_votes(entry.details, &details.steps, statuses, |action| {
+                self.earlier_claims(support, action)
+            })?;
         let last_votes = match details.steps.last() {
             Some(last) => self.earlier_claims(support, &last.action)?,
             None => Vec::new(),
@@ -300,7 +301,7 @@ impl Reporter {
     /// must have their whole feeds.
     pub(crate) fn check(&self, own: &[AttesterKey], time: Duration) -> Result<Checked> {
         let group = &self.group;
-        let call = &self.call.onlooker(group);
+        let call = &self.call.read_only_view(group);
         let checker = Checker {
             call,
             reports: call.client()?.reports(&self.store)?,

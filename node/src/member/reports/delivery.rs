@@ -8,21 +8,21 @@ use std::{
 
 use protocol::id::NarHash;
 use sync::Depth;
-use trust::results::{Entry, table};
+use trust::results::{SignedResult, table};
 
 use super::Reporter;
 use crate::machine::{Reach, Result, notice::Notice};
 
-/// Maximum time for which no further page arrives. A node that rests after costly work looks for new
-/// reports within this time.
+/// Maximum time for which no further page arrives. A node that rests after costly work looks for
+/// new reports within this time.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Interval at which the nodes are asked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 
 impl Reporter {
-    /// Keeps a temporary node running until the pages have arrived, and warns if they do not. A running
-    /// node serves them by itself.
+    /// Keeps a temporary node running until the pages have arrived, and warns if they do not. A
+    /// running node serves them by itself.
     pub fn deliver(&self) -> Result<()> {
         let files = self.call.machine.group_files();
         let is_running = net::control::NodeClient::connect(self.store.home()).is_ok();
@@ -43,7 +43,7 @@ impl Reporter {
         self.call.block_on(async {
             let mut progress_at = Instant::now();
             while progress_at.elapsed() < PROGRESS_TIMEOUT
-                && !handle.company().await.nodes.is_empty()
+                && !handle.group_peers().await.nodes.is_empty()
             {
                 for page in handle.holdings(missing.clone()).await {
                     if missing.remove(&page) {
@@ -66,7 +66,7 @@ impl Reporter {
     /// Returns the pages that users need of this member's last report.
     fn report_pages(&self) -> Result<BTreeSet<NarHash>> {
         let reports =
-            self.call.within_store().onlooker(&self.group).client()?.reports(&self.store)?;
+            self.call.within_store().read_only_view(&self.group).client()?.reports(&self.store)?;
         let own = self.call.machine.keys().attesters()?;
         let Some(signature) = reports.signatures.iter().find(|signed| own.contains(&signed.key))
         else {
@@ -81,7 +81,8 @@ impl Reporter {
                 continue;
             };
             let contents = table::read(&|pages| reports.pages.load(pages), *first);
-            let results = contents.entries.into_values().flat_map(serde_json::from_value::<Entry>);
+            let results =
+                contents.entries.into_values().flat_map(serde_json::from_value::<SignedResult>);
             pages.extend(contents.pages.into_iter().chain(results.map(|result| result.details)));
         }
         Ok(pages.into_iter().map(|page| page.nar).filter(|nar| self.store.contains(nar)).collect())

@@ -26,7 +26,7 @@ use trust::{
     key_status::KeyStatuses,
     ledger::{ActionClaim, Voters},
     results::{
-        self, DISPUTED_MAX, Details, Encoded, Entry, Report,
+        self, DISPUTED_MAX, Details, Encoded, Report, SignedResult,
         page::{self, NewPages},
         table::{self, Writer},
     },
@@ -259,7 +259,7 @@ impl<'d> Drafter<'d> {
 
     /// Makes an old entry again. Returns `None` if its details are lost or its votes do not count.
     fn renewed_entry(&self, old: Value) -> Result<Option<Value>> {
-        let page = serde_json::from_value::<Entry>(old).map(|entry| entry.details);
+        let page = serde_json::from_value::<SignedResult>(old).map(|entry| entry.details);
         if let Ok(page) = page
             && let Some(archive) = self.page_store.load_details(page)
             && let Some(details) = page::parse::<Details>(&archive)
@@ -273,7 +273,7 @@ impl<'d> Drafter<'d> {
 
     /// Returns the entry for a package, or `None` unless the member has voted for every step.
     fn entry(&self, page: Output, details: &Details) -> Result<Option<Value>> {
-        let entry = Entry::from_votes(page, &details.steps, &self.statuses, |action| {
+        let entry = SignedResult::from_votes(page, &details.steps, &self.statuses, |action| {
             self.own_claims(action)
         })?;
         Ok(entry.map(|entry| json!(entry)))

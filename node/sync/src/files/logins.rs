@@ -11,7 +11,7 @@ use crate::{GroupFiles, Result};
 
 impl GroupFiles {
     fn logins_file(&self) -> Records {
-        attest::audience::logins(&self.directory)
+        attest::read_access::logins(&self.directory)
     }
 
     /// Stores or removes the secret of an address. Returns `true` if it had one.

@@ -54,8 +54,8 @@ impl GroupFiles {
         Ok(())
     }
 
-    /// Ends the split of a group. If the user has chosen a branch (`is_choice`), the evidence is kept
-    /// as dismissed, so that members on the other branch do not bring the split back.
+    /// Ends the split of a group. If the user has chosen a branch (`is_choice`), the evidence is
+    /// kept as dismissed, so that members on the other branch do not bring the split back.
     pub(crate) fn end_split(&self, group: GroupId, is_choice: bool) -> Result<()> {
         Ok(self.splits_file().change::<[String; 2], _>(|all| {
             let removed = all.remove(&group.to_string());

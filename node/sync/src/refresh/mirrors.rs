@@ -6,7 +6,7 @@ use std::{
     time::Instant,
 };
 
-use attest::{agreement::Agreement, briefing::Tail, group::Membership};
+use attest::{agreement::Agreement, feed_checkpoint::Tail, group::Membership};
 use fetch::logins::Logins;
 use mirror::{Address, Fault, Mirrors, Wanted};
 use protocol::secret::Secret;
@@ -60,8 +60,8 @@ impl GroupClient {
         Ok(MirrorNews { longer: versions?, tails })
     }
 
-    /// Returns the supplier of former members' feeds, if any is needed. They are read whole, because
-    /// a claim that an excerpt withholds would count as a dissent.
+    /// Returns the supplier of former members' feeds, if any is needed. They are read whole,
+    /// because a claim that an excerpt withholds would count as a dissent.
     fn former_feeds(&self, current: &Mirrored) -> Result<Option<Mirrored>> {
         let Some(Membership { chain, .. }) = self.files.membership()? else { return Ok(None) };
         let agreement = Agreement::read(&self.files.directory, &chain)?;
@@ -79,7 +79,8 @@ impl GroupClient {
         Ok(Some(Mirrored { wanted, ..current.clone() }))
     }
 
-    /// Returns a client that can download single versions, although a split makes each refresh fail.
+    /// Returns a client that can download single versions, although a split makes each refresh
+    /// fail.
     pub(crate) fn despite_split(&self, typed: Option<Address>, chain: &Chain) -> Result<Self> {
         let secret = chain.current().secret();
         Ok(self.with_sources(&self.prepare(typed, Some(chain), secret, Patience::Normal)?))

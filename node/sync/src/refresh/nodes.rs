@@ -34,7 +34,7 @@ impl GroupClient {
         }
         self.report_absent(node)?;
 
-        let group_peers = self.block_on(self.peers.handle().company())?;
+        let group_peers = self.block_on(self.peers.handle().group_peers())?;
         let has_answer = !group_peers.nodes.is_empty() || self.files.is_listed()?;
         if !has_answer && !has_mirror && self.files.has_nodes()? {
             self.notify(Event::NoNodeAnswers);

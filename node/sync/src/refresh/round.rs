@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use attest::briefing::Tail;
+use attest::feed_checkpoint::Tail;
 use store::Store;
 
 use super::{Depth, LastRefresh, Patience, lock, mirrors::MirrorNews};

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use attest::{briefing::Briefing, group::Membership, judgement::TrustState, outline::Outline};
+use attest::{
+    feed_checkpoint::FeedCheckpoint, group::Membership, judgement::TrustState, outline::Outline,
+};
 use protocol::{
     evidence::KeyProofs, id::NarHash, key::AttesterKey, output::Output, statement::Signed,
 };
@@ -15,7 +17,7 @@ use trust::{
         self, Details, Report,
         lookup::{Found, SignedTable},
         page,
-        verdict::{Court, Doubt, Signature, Support},
+        verdict::{Doubt, Signature, Support, Verifier},
     },
     verdict::Verdict,
 };
@@ -30,7 +32,7 @@ pub struct Reports {
     pub pages: PageStore,
     pub trust: TrustState,
     pub signatures: Vec<Signature>,
-    briefings: Vec<Briefing>,
+    checkpoints: Vec<FeedCheckpoint>,
 }
 
 /// A package that the members' entries accept.
@@ -52,10 +54,10 @@ impl GroupClient {
         self.reports_in(self.files.membership()?.as_ref(), store)
     }
 
-    /// Finds the last report of each voter. A report does not count if its key has lost its vote, if
-    /// evidence invalidates its entry in the feed, or if a successor of its key has signed one. If a
-    /// later report may exist, or if its page is missing or was made for another entry, the signature
-    /// has no report, and all signed results are then in doubt.
+    /// Finds the last report of each voter. A report does not count if its key has lost its vote,
+    /// if evidence invalidates its entry in the feed, or if a successor of its key has signed one.
+    /// If a later report may exist, or if its page is missing or was made for another entry, the
+    /// signature has no report, and all signed results are then in doubt.
     pub(crate) fn reports_in(
         &self,
         group: Option<&Membership>,
@@ -64,13 +66,15 @@ impl GroupClient {
         let trust = self.trust_state_in(group, Gaps::Reported, store, &[])?;
         let page_store = self.pages(store);
         let keys = Vec::from_iter(trust.voters().keys().map(|(key, _)| *key));
-        let briefings = self.briefings(store, keys.clone())?;
+        let checkpoints = self.checkpoints(store, keys.clone())?;
 
         let mut signatures = Vec::new();
         let mut stored = Vec::new();
         for key in keys {
-            let briefing = briefings.iter().find(|briefing| briefing.head().attester() == key);
-            let len = briefing.map_or(store.head(&key)?.len(), |briefing| briefing.head().len());
+            let checkpoint =
+                checkpoints.iter().find(|checkpoint| checkpoint.head().attester() == key);
+            let len =
+                checkpoint.map_or(store.head(&key)?.len(), |checkpoint| checkpoint.head().len());
 
             // The entries that this machine has not seen may have a later report.
             let proven = KeyProofs::from_iter(&store.key_evidence(&key)?)
@@ -78,11 +82,11 @@ impl GroupClient {
                 .map_or(0, |head| head.entries());
             if proven > len && entry_counts(&trust, &key, len) {
                 signatures.push(Signature { key, page: None, report: None });
-            } else if let Some(briefing) = briefing {
+            } else if let Some(checkpoint) = checkpoint {
                 signatures.push(Signature {
                     key,
-                    page: Some(briefing.page),
-                    report: Some(briefing.report.clone()),
+                    page: Some(checkpoint.page),
+                    report: Some(checkpoint.report.clone()),
                 });
             } else {
                 let last = Outline::read(store, &self.cache, &key)?.last_report;
@@ -106,13 +110,13 @@ impl GroupClient {
             let report = report.filter(|report| report.seq == statement.seq);
             signatures.push(Signature { key: statement.attester, page: Some(*page), report });
         }
-        Ok(Reports { pages: page_store, trust, signatures, briefings })
+        Ok(Reports { pages: page_store, trust, signatures, checkpoints })
     }
 }
 
 impl Reports {
-    pub fn court(&self) -> Court<'_> {
-        self.trust.court(&self.signatures)
+    pub fn verifier(&self) -> Verifier<'_> {
+        self.trust.verifier(&self.signatures)
     }
 
     /// Returns `true` if there are reports, and none of them knows of a dispute.
@@ -150,16 +154,16 @@ impl Reports {
                 }
             }
         }
-        Ok(self.briefings.iter().flat_map(|briefing| &briefing.tail).any(is_failure))
+        Ok(self.checkpoints.iter().flat_map(|checkpoint| &checkpoint.tail).any(is_failure))
     }
 
     pub fn tables(&self, set: &NarHash) -> impl Iterator<Item = SignedTable<'_>> {
-        self.court().tables(*set)
+        self.verifier().tables(*set)
     }
 
     /// Returns the entries of all members for a name.
     pub fn supports(&self, set: &NarHash, name: &str) -> Result<Vec<Support>, Doubt> {
-        self.court().supports(&|pages| self.pages.load(pages), *set, name)
+        self.verifier().supports(&|pages| self.pages.load(pages), *set, name)
     }
 
     pub fn details(&self, page: Output) -> Result<Details, Doubt> {
@@ -168,7 +172,7 @@ impl Reports {
 
     /// Judges the package with a name, or with an alias.
     pub fn judge(&self, set: &PackageSet, name: &str) -> Judged {
-        match self.court().find(&|pages| self.pages.load(pages), set, name) {
+        match self.verifier().find(&|pages| self.pages.load(pages), set, name) {
             Ok(Found { name, offer, supports }) => self.accept(&set.nar, name, &offer, supports),
             Err(doubt) => Ok(Err(doubt)),
         }
@@ -182,7 +186,8 @@ impl Reports {
         offer: &Offer,
         supports: Vec<Support>,
     ) -> Judged {
-        let details = match Court::agreed_details(&supports).and_then(|page| self.details(page)) {
+        let details = match Verifier::agreed_details(&supports).and_then(|page| self.details(page))
+        {
             Ok(details) => details,
             Err(doubt) => return Ok(Err(doubt)),
         };
@@ -200,7 +205,7 @@ impl Reports {
             known.extend(self.trust.known_claims(&step.action)?);
         }
 
-        let verdict = self.court().accept(offer, &supports, &details, &known);
+        let verdict = self.verifier().accept(offer, &supports, &details, &known);
         Ok(verdict.map(|verdict| Accepted { set: *set, name, details, supports, verdict }))
     }
 }

@@ -142,7 +142,8 @@ pub(super) fn start_thread() -> io::Result<()> {
     thread::Builder::new().name("signals".into()).spawn(deliver).map(drop)
 }
 
-/// Returns `true` if a signal was sent to this process, and the listeners have not finished with it.
+/// Returns `true` if a signal was sent to this process, and the listeners have not finished with
+/// it.
 #[doc(hidden)]
 pub fn is_underway() -> bool {
     // A thread that unblocks signals receives those for which no other thread has woken up yet.

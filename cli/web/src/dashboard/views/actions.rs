@@ -17,10 +17,10 @@ use store::Store;
 
 use super::{Part, View, outcome, part};
 use crate::dashboard::{
+    inventory::Build,
     names::PeerNames,
     page::{self, Plain},
     results,
-    survey::Build,
 };
 
 /// Maximum number of bytes to show from the end of a log.
@@ -43,7 +43,7 @@ pub(super) fn list(
     follows_packages: bool,
 ) -> Markup {
     let steps = view.catalogue.and_then(|catalogue| catalogue.as_ref().ok()?.steps.as_ref());
-    let Some((survey, steps)) = view.survey.zip(steps) else {
+    let Some((inventory, steps)) = view.inventory.zip(steps) else {
         return html! { p.dim role="status" { "Other builds appear when the store has been scanned." } };
     };
     let unknown = Name::unknown();
@@ -60,8 +60,9 @@ pub(super) fn list(
     let has_outcome = |build: &Build| {
         wanted.outcome.is_empty() || results::outcome_name(&build.outcome) == wanted.outcome
     };
-    let found =
-        Vec::from_iter(survey.builds.iter().filter(|build| has_outcome(build) && has_text(build)));
+    let found = Vec::from_iter(
+        inventory.builds.iter().filter(|build| has_outcome(build) && has_text(build)),
+    );
     let Part { shown, number, total } = part(&found, wanted.part);
     let unnamed = shown.iter().filter(|build| build.name == unknown).map(|build| build.action);
     if let Some(names) = names {

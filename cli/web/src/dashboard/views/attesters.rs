@@ -13,9 +13,9 @@ use trust::audit::ClaimStatus;
 
 use super::View;
 use crate::dashboard::{
+    inventory::{Record, Tally},
     page::{self, Plain},
     plot,
-    survey::{Record, Tally},
 };
 
 /// Returns the name of a status.
@@ -66,12 +66,12 @@ fn confirmation(standing: &BuilderStanding, tally: &Tally) -> Markup {
 }
 
 fn record<'v>(view: &View<'v>, name: &Name) -> Option<&'v Record> {
-    view.survey?.records.get(name)
+    view.inventory?.records.get(name)
 }
 
 /// Renders the builders with their standings. `has_numbers` adds their records, once those are known.
 pub(super) fn table(view: &View<'_>, has_numbers: bool) -> Markup {
-    let has_numbers = has_numbers && view.survey.is_some();
+    let has_numbers = has_numbers && view.inventory.is_some();
     let row = |(name, standing): (&Name, &BuilderStanding)| {
         let as_of = view.board.last_signatures.get(name).copied().flatten();
         html! {
@@ -134,7 +134,7 @@ pub(in crate::dashboard) fn show(
         p.lead {
             @if let Some(doubt) = standing.doubt() { (page::line(&doubt)) ". " } @else { "You count the votes of this builder. " }
             @if !standing.counts() { "Its votes do not count. " }
-            @if view.survey.is_some() { (confirmation(standing, &Tally::sum(months.values()))) }
+            @if view.inventory.is_some() { (confirmation(standing, &Tally::sum(months.values()))) }
         }
         @if let Some(attester) = trust.roster().get(name) {
             dl.card {
@@ -147,7 +147,7 @@ pub(in crate::dashboard) fn show(
         }
         p { a href={ "/disagreements?attester=" (name.as_str()) } { "Disagreements that involve this builder" } }
         h2 { "Record" }
-        @if view.survey.is_none() {
+        @if view.inventory.is_none() {
             p role="status" { "The store is being scanned." }
         } @else if bars.is_empty() {
             p { "No statements by this builder are known." }

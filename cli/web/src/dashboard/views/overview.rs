@@ -14,11 +14,11 @@ use trust::{audit::ClaimStatus, roster::SELF};
 use super::{View, attesters, packages};
 use crate::dashboard::{
     board::Board,
+    inventory::{Inventory, Tally},
     live::Activity,
     page::{self, Plain},
     plot,
     results::outcome_name,
-    survey::{Survey, Tally},
 };
 
 /// A figure at the top of the overview.
@@ -46,7 +46,7 @@ impl Counts {
     /// Returns `None` until the store has been read.
     fn new(view: &View<'_>) -> Option<Self> {
         if view.board.group.is_none() {
-            let builds = &view.survey?.builds;
+            let builds = &view.inventory?.builds;
             let accepted = builds.iter().filter(|build| outcome_name(&build.outcome) == "accepted");
             return Some(Self { noun: "build", all: builds.len(), accepted: accepted.count() });
         }
@@ -64,14 +64,14 @@ pub(in crate::dashboard) fn overview(
     activity: &Activity,
     problems: &[String],
 ) -> Markup {
-    let View { board, survey, .. } = *view;
+    let View { board, inventory, .. } = *view;
     let counts = Counts::new(view);
     let unknown = || "…".to_owned();
     let accepted = counts
         .as_ref()
         .map_or_else(unknown, |counts| format!("{} of {}", counts.accepted, counts.all));
     let voting = board.standings.values().filter(|standing| standing.counts()).count();
-    let usage = survey.and_then(|survey| survey.usage.as_ref());
+    let usage = inventory.and_then(|inventory| inventory.usage.as_ref());
     let mut facts = vec![
         Fact::linked("accepted", accepted, "/packages"),
         Fact::linked(
@@ -105,23 +105,23 @@ pub(in crate::dashboard) fn overview(
         (attesters::table(view, false))
         h2 { "Health" }
         (page::lines(&health(view, status, problems)))
-        @if let Some(survey) = survey { (history(survey)) }
+        @if let Some(inventory) = inventory { (history(inventory)) }
         p.dim {
             "Version " (env!("CARGO_PKG_VERSION"))
             @if let Some(status) = status { ", running for " (output::duration(std::time::Duration::from_secs(status.uptime))) }
             "."
-            @if let Some(survey) = survey {
-                " The last scan of the store took " (survey.took.as_millis()) " ms."
-                @if survey.omitted_statements > 0 { " It leaves out " (survey.omitted_statements) " old statements, unless they are disputed." }
+            @if let Some(inventory) = inventory {
+                " The last scan of the store took " (inventory.took.as_millis()) " ms."
+                @if inventory.omitted_statements > 0 { " It leaves out " (inventory.omitted_statements) " old statements, unless they are disputed." }
             }
         }
     }
 }
 
 /// Renders the chart, once it has more than one bar.
-fn history(survey: &Survey) -> Markup {
+fn history(inventory: &Inventory) -> Markup {
     let mut months = BTreeMap::<&str, Vec<&Tally>>::new();
-    for (month, tally) in survey.records.values().flatten() {
+    for (month, tally) in inventory.records.values().flatten() {
         months.entry(month).or_default().push(tally);
     }
     let bar = |(month, all): (&str, Vec<&Tally>)| plot::Bar {
@@ -182,8 +182,8 @@ fn health(view: &View<'_>, status: Option<&NodeStatus>, problems: &[String]) -> 
         check(free >= DISK_FREE_MIN, &format!("{} free on the disk", output::bytes(free)))
     }));
     // A group's members divide the work among themselves.
-    let survey = view.survey.filter(|_| view.board.group.is_none());
-    lines.extend(survey.into_iter().flat_map(missing_votes).map(|text| check(false, &text)));
+    let inventory = view.inventory.filter(|_| view.board.group.is_none());
+    lines.extend(inventory.into_iter().flat_map(missing_votes).map(|text| check(false, &text)));
     lines
 }
 
@@ -210,8 +210,8 @@ fn network(status: &NodeStatus) -> Vec<Line> {
 const VOTERS_SHOWN_MAX: usize = 5;
 
 /// Describes the voters that are holding up the largest number of pending packages.
-fn missing_votes(survey: &Survey) -> impl Iterator<Item = String> {
-    let mut voters: Vec<_> = survey.missing_votes.iter().collect();
+fn missing_votes(inventory: &Inventory) -> impl Iterator<Item = String> {
+    let mut voters: Vec<_> = inventory.missing_votes.iter().collect();
     voters.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
     voters.into_iter().take(VOTERS_SHOWN_MAX).map(|(name, count)| {
         let packages = output::count(*count, "pending package");

@@ -20,8 +20,8 @@ use trust::policy::Preset;
 use super::{Part, part};
 use crate::dashboard::{
     board::Board,
+    inventory::Inventory,
     page::{self, Plain},
-    survey::Survey,
 };
 
 /// Maximum time for trying out another policy. The first limit keeps the page fast. The second one
@@ -46,13 +46,13 @@ pub(in crate::dashboard) fn policy(
     call: &Call,
     store: &Arc<Store>,
     board: &Board,
-    survey: &Survey,
+    inventory: &Inventory,
     wanted: &Wanted,
 ) -> Result<Markup, CliError> {
     let current = board.judgement.policy();
     let preset = current.package_policies().find_map(|part| part.preset());
     // The number of possible voters: the attesters in the roster, and this machine.
-    let everybody = survey.records.len() + 1;
+    let everybody = inventory.records.len() + 1;
     let k = wanted.k.unwrap_or(1).clamp(1, everybody);
     let tried = match wanted.rule.as_str() {
         "" => None,
@@ -66,7 +66,7 @@ pub(in crate::dashboard) fn policy(
             let begun = Instant::now();
             let trial = if wanted.all { LONG_TRIAL_TIME_MAX } else { TRIAL_TIME_MAX };
             let mut tried = 0;
-            let packages = survey.builds.iter().take_while(|_| begun.elapsed() < trial);
+            let packages = inventory.builds.iter().take_while(|_| begun.elapsed() < trial);
             let actions = packages.inspect(|_| tried += 1).map(|package| package.action);
             let mut changes = policy::changes(store, actions, &board.judgement, &then)?;
             for change in &mut changes {
@@ -101,9 +101,9 @@ pub(in crate::dashboard) fn policy(
         }
         @if let Some((changes, tried)) = changes {
             (changed(&changes, wanted, k, everybody))
-            @if tried < survey.builds.len() {
+            @if tried < inventory.builds.len() {
                 p {
-                    "The first " (tried) " of " (survey.builds.len()) " packages were tried. "
+                    "The first " (tried) " of " (inventory.builds.len()) " packages were tried. "
                     @if !wanted.all { a href={ "/policy?rule=" (wanted.rule) "&k=" (k) "&all=true" } { "Try all packages" } }
                 }
             }

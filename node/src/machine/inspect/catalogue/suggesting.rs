@@ -12,7 +12,8 @@ use crate::machine::{
 };
 
 impl Call {
-    /// Fails if the catalogue shows that a set lacks an attribute, so that the set is not downloaded.
+    /// Fails if the catalogue shows that a set lacks an attribute, so that the set is not
+    /// downloaded.
     pub(crate) fn check_offered(&self, set: &PackageSet, attribute: &str) -> Result<()> {
         let origin = PackageOrigin::Group(set.clone());
         if self.is_offered(&origin, attribute)? != Some(false) {

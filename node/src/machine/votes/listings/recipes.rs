@@ -9,13 +9,13 @@ use tracing::debug;
 use super::{Listing, Place, remember_actions, sets::group_sets};
 use crate::{
     compat::origins::Selected,
+    install_records::{Basis, InstallRecord},
     machine::{
         Call, Error, PackageOrigin, Project, ProjectError, Result,
         package_name::PackageName,
         purpose::SetChoice,
         votes::packages::{JudgedPackage, Status},
     },
-    trails::{Basis, Trail},
 };
 
 /// Evaluates and judges a package, and builds nothing. Returns `None` for a program that no known
@@ -100,8 +100,8 @@ impl RecipeSearch<'_> {
             let with_author = RecipeSearch { call, trust, ..*self };
             return with_author.in_project(&from.into(), &author.reference().to_string());
         }
-        if let Some(trail) = Trail::read(machine.home(), self.program)
-            && let Some(basis) = &trail.basis
+        if let Some(record) = InstallRecord::read(machine.home(), self.program)
+            && let Some(basis) = &record.basis
         {
             return self.in_signed_set(basis);
         }

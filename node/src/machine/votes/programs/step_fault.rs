@@ -2,9 +2,9 @@
 
 use trust::resolve::OutputSource;
 
-use crate::trails::FaultKind;
+use crate::install_records::FaultKind;
 
-/// The facts about one step of a program's trail.
+/// The facts about one step of a program's install record.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Situation {
     /// The source of the outputs that this machine would use today, if there are any.

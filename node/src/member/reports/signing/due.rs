@@ -1,6 +1,6 @@
 //! Decides whether a member signs a new report.
 
-use attest::briefing::GAP_MAX;
+use attest::feed_checkpoint::GAP_MAX;
 use trust::results::Report;
 
 /// Number of entries after which a report is signed again, because users download all of them.

@@ -1,5 +1,6 @@
-//! A *briefing* is all that a user keeps of a member's long feed: its last report, and the entries from
-//! that report's signature on (SPEC §26.4). It is not in the journal, so no node relays it.
+//! A *feed checkpoint* is all that a user keeps of a member's long feed: its last report, and the
+//! entries from that report's signature on (SPEC §26.4). It is not in the journal, so no node
+//! relays it.
 
 use std::{
     fs, io,
@@ -21,10 +22,10 @@ use trust::{
     results::{self, Encoded, Report, page},
 };
 
-/// Maximum number of missing entries that a user downloads instead of a briefing.
+/// Maximum number of missing entries that a user downloads instead of a feed checkpoint.
 pub const GAP_MAX: u64 = 64;
 
-/// Maximum number of entries in a briefing. A member signs a new report long before that.
+/// Maximum number of entries in a feed checkpoint. A member signs a new report long before that.
 pub const TAIL_ENTRIES_MAX: u64 = 1024;
 
 const FORMAT: Format = Format { name: "briefing", version: 1 };
@@ -42,7 +43,7 @@ pub struct Tail {
 /// Consecutive entries of a feed, of which only the first signs a report.
 pub struct VerifiedTail(Vec<Signed>);
 
-pub struct Briefing {
+pub struct FeedCheckpoint {
     pub report: Report,
     pub page: Output,
     /// The statement that signs the report, and all later entries.
@@ -58,8 +59,8 @@ struct Stored {
     tail: Vec<Encoded>,
 }
 
-/// Returns the directory of the briefings. It is not in the cache, because a briefing keeps the sources
-/// from going back to an older one.
+/// Returns the directory of the feed checkpoints. It is not in the cache, because a feed checkpoint
+/// keeps the sources from going back to an older one.
 pub fn directory(home: &Path) -> PathBuf {
     home.join("briefings")
 }
@@ -114,7 +115,7 @@ impl VerifiedTail {
     }
 
     /// Adds the report, whose page is `archive`.
-    pub fn complete(self, archive: &[u8]) -> Option<Briefing> {
+    pub fn complete(self, archive: &[u8]) -> Option<FeedCheckpoint> {
         let report = page::parse(archive)?;
         if NarHash::from_archive(archive) != self.page().nar {
             return None;
@@ -122,7 +123,7 @@ impl VerifiedTail {
         self.with_report(report)
     }
 
-    fn with_report(self, report: Report) -> Option<Briefing> {
+    fn with_report(self, report: Report) -> Option<FeedCheckpoint> {
         let first = self.0[0].statement();
         let mut others = report.earlier_statements(first)?;
         for signed in &self.0 {
@@ -130,18 +131,18 @@ impl VerifiedTail {
                 others.push(signed.clone());
             }
         }
-        Some(Briefing { report, page: self.page(), tail: self.0, others })
+        Some(FeedCheckpoint { report, page: self.page(), tail: self.0, others })
     }
 }
 
-impl Briefing {
+impl FeedCheckpoint {
     /// A damaged file counts as missing, and the next round of requests replaces it.
     pub fn load(home: &Path, key: &AttesterKey) -> Option<Self> {
         match Self::read(home, key) {
-            Ok(briefing) => Some(briefing),
+            Ok(checkpoint) => Some(checkpoint),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => {
-                tracing::warn!(%key, %error, "cannot read the saved briefing");
+                tracing::warn!(%key, %error, "cannot read the saved feed checkpoint");
                 None
             }
         }
@@ -157,8 +158,8 @@ impl Briefing {
             .ok_or_else(|| io::Error::other("it does not match its signatures"))
     }
 
-    /// Returns the briefings of some keys and of their successors. `stored_successor` knows those whose
-    /// predecessor's feed is in the store.
+    /// Returns the feed checkpoints of some keys and of their successors. `stored_successor` knows
+    /// those whose predecessor's feed is in the store.
     pub fn load_all(
         home: &Path,
         keys: impl IntoIterator<Item = AttesterKey>,
@@ -171,9 +172,9 @@ impl Briefing {
 
         for mut key in keys {
             for _ in 0..=SUCCESSIONS_MAX {
-                let briefing = Self::load(home, &key);
-                let next = stored_successor(&key).or_else(|| briefing.as_ref()?.successor());
-                all.extend(briefing);
+                let checkpoint = Self::load(home, &key);
+                let next = stored_successor(&key).or_else(|| checkpoint.as_ref()?.successor());
+                all.extend(checkpoint);
                 let Some(next) = next else { break };
                 key = next;
             }

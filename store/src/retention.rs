@@ -46,9 +46,9 @@ impl Role {
     }
 }
 
-pub struct Stock(PathBuf);
+pub struct RetentionMarks(PathBuf);
 
-impl Stock {
+impl RetentionMarks {
     pub fn new(home: &Path) -> Self {
         Self(home.join("stock"))
     }

@@ -12,12 +12,12 @@ use tracing::debug;
 
 use super::candidates::Candidate;
 use crate::{
+    install_records::{Basis, InstallRecord},
     machine::{
         BuildOptions, Call, Package, PackageOrigin, Result, label,
         results::{details, lookup::program_output},
     },
     realise::Event,
-    trails::{Basis, Trail},
 };
 
 /// A package whose output is in the store.
@@ -27,7 +27,7 @@ pub struct Downloaded {
     pub package: Package,
     pub root: Root,
     pub(super) bill: Bill,
-    pub(super) trail: Trail,
+    pub(super) record: InstallRecord,
 }
 
 impl Call {
@@ -37,7 +37,7 @@ impl Call {
         origin: &PackageOrigin,
         from: &Selection,
     ) -> Result<Option<Candidate>> {
-        let Some(accepted) = self.accepted_by_entries(origin, &from.attribute)? else {
+        let Some(accepted) = self.accepted_by_results(origin, &from.attribute)? else {
             return Ok(None);
         };
         let Some(root) = details::to_root(&accepted.details, &from.attribute) else {
@@ -69,7 +69,7 @@ impl Call {
             return Ok(None);
         }
 
-        let Some(accepted) = self.accepted_by_entries(origin, attribute)? else { return Ok(None) };
+        let Some(accepted) = self.accepted_by_results(origin, attribute)? else { return Ok(None) };
         let Some(root) = details::to_root(&accepted.details, attribute) else { return Ok(None) };
         let Some(output) = program_output(&accepted) else { return Ok(None) };
         let bill = match serde_json::from_value(accepted.details.bill.clone()) {
@@ -92,9 +92,11 @@ impl Call {
             main: root.main.clone(),
         };
         let Accepted { set, name, supports, details, .. } = accepted;
-        let trail =
-            Trail::from_entries(&details, Basis { set, name, supports, is_confirmed: false });
-        Ok(Some(Downloaded { store, package, root, bill, trail }))
+        let record = InstallRecord::from_entries(
+            &details,
+            Basis { set, name, supports, is_confirmed: false },
+        );
+        Ok(Some(Downloaded { store, package, root, bill, record }))
     }
 
     fn download_output(

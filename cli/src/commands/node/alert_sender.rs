@@ -33,7 +33,7 @@ const LASTING: Duration = Duration::from_secs(15);
 /// Time in which a restarted node finds its old troubles again.
 const WARM_UP: Duration = Duration::from_mins(2);
 
-pub(super) struct Courier {
+pub(super) struct AlertSender {
     begun: Instant,
     /// The time at which each open condition was first seen, by its id.
     open: BTreeMap<String, Instant>,
@@ -41,7 +41,7 @@ pub(super) struct Courier {
     delivered: BTreeSet<String>,
 }
 
-impl Courier {
+impl AlertSender {
     pub(super) fn new() -> Self {
         Self { begun: Instant::now(), open: BTreeMap::new(), delivered: BTreeSet::new() }
     }

@@ -1,27 +1,27 @@
 //! Describes the work that a node does for its group.
 
-use node::daemon::Duties;
+use node::daemon::Roles;
 
 use crate::output;
 
 /// Says what a node builds, keeps and pushes for its group.
-pub fn describe(duties: &Duties) -> Vec<String> {
-    let terms = duties.group.terms();
-    let packages = output::count(duties.group.packages(u64::MAX).count(), "package");
-    let builds = match &duties.member {
-        Some(member) if duties.builds => {
+pub fn describe(roles: &Roles) -> Vec<String> {
+    let terms = roles.group.terms();
+    let packages = output::count(roles.group.packages(u64::MAX).count(), "package");
+    let builds = match &roles.member {
+        Some(member) if roles.builds => {
             format!("{packages} as {member}, at a low priority and within the `watch` settings")
         }
         Some(_) => "nothing, because of `attest` or `watch.secondsPerDay`".into(),
         None => "nothing; to become a member, send an admin the key from `assize key show`".into(),
     };
-    let size = output::bytes(duties.seed_bytes);
-    let keeps = match duties {
-        Duties { seeds: true, .. } => {
+    let size = output::bytes(roles.seed_bytes);
+    let keeps = match roles {
+        Roles { seeds: true, .. } => {
             format!("the group's archives, and evicts those of old sets beyond {size}")
         }
-        Duties { is_size_stated: true, .. } => "only what you use or build".into(),
-        Duties { .. } => format!(
+        Roles { is_size_stated: true, .. } => "only what you use or build".into(),
+        Roles { .. } => format!(
             "only what you use or build; once it is reachable, also the group's archives up to {size}"
         ),
     };
@@ -31,7 +31,7 @@ pub fn describe(duties: &Duties) -> Vec<String> {
         format!("keeps      {keeps}"),
     ];
     lines.extend(
-        duties.mirror.iter().map(|place| output::plain(&format!("pushes to  {}", place.display()))),
+        roles.mirror.iter().map(|place| output::plain(&format!("pushes to  {}", place.display()))),
     );
     lines
 }

@@ -15,11 +15,11 @@ TWINS = "tests/packages/twins"
 
 
 class Failure(Exception):
-    """The reason why a claim is not proved."""
+    """The reason why a check is not proved."""
 
 
 @dataclass
-class Claim:
+class Check:
     """docs/contributing/proofs.md describes the fields that tests/proofs.toml can set."""
 
     name: str
@@ -27,7 +27,7 @@ class Claim:
     group: bool = False
     run: str | list[str] = field(default_factory=list)
     env: dict[str, str] = field(default_factory=dict)
-    kits: list[str] = field(default_factory=list)
+    tool_sets: list[str] = field(default_factory=list)
     needs: list[str] = field(default_factory=list)
     inputs: list[str] = field(default_factory=list)
     paths: list[str] = field(default_factory=list)
@@ -47,39 +47,39 @@ class Claim:
 
     @property
     def reason(self) -> str:
-        """The text with which the claim's Rust tests are ignored."""
+        """The text with which the check's Rust tests are ignored."""
         return f"run `.ci/{'test' if self.group else 'prove'} {self.name}`"
 
 
-class Claims:
+class Checks:
     def __init__(self, root: Path = ROOT) -> None:
         self.root = root
         self.file = self.read("tests/proofs.toml")
-        self.written = [Claim(name, **fields) for name, fields in self.file["proofs"].items()]
+        self.written = [Check(name, **fields) for name, fields in self.file["proofs"].items()]
 
     def read(self, path: str) -> dict[str, Any]:
         return tomllib.loads((self.root / path).read_text())
 
-    def all(self, listed: list[str]) -> dict[str, Claim]:
-        """Adds a claim for each package and each twin. `listed` has the packages that are not hidden."""
-        claims = list(self.written)
+    def all(self, listed: list[str]) -> dict[str, Check]:
+        """Adds a check for each package and each twin. `listed` has the packages that are not hidden."""
+        checks = list(self.written)
         for store, row in self.file["stores"].items():
             names = [*(listed if store == "set" else []), *row["packages"]]
-            claims += [Claim(name, needs=row.get("needs", []), store=row["directory"]) for name in names]
+            checks += [Check(name, needs=row.get("needs", []), store=row["directory"]) for name in names]
         whole_set = [*listed, *self.file["stores"]["set"]["packages"]]
-        claims = [replace(claim, needs=whole_set) if claim.needs == ["@set"] else claim for claim in claims]
+        checks = [replace(check, needs=whole_set) if check.needs == ["@set"] else check for check in checks]
         for name, row in self.read(f"{TWINS}/tasks.toml").items():
             if "twin" in row:
-                claims.append(Claim(f"twins/{name}", twin=name, run=f"python3 -B {TWINS} {name}",
+                checks.append(Check(f"twins/{name}", twin=name, run=f"python3 -B {TWINS} {name}",
                                     needs=[name, *row.get("with", [])], **self.file["twins"]))
-        return {claim.name: claim for claim in claims}
+        return {check.name: check for check in checks}
 
-    def hash_files(self, claim: Claim) -> str:
-        """Covers the files among the claim's `inputs` that Git has or would add."""
-        command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *claim.inputs]
+    def hash_files(self, check: Check) -> str:
+        """Covers the files among the check's `inputs` that Git has or would add."""
+        command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *check.inputs]
         names = set(subprocess.check_output(command, cwd=self.root, text=True).split("\0")) - {""}
         if not names:
-            raise Failure(f"no file matches the inputs of {claim.name}")
+            raise Failure(f"no file matches the inputs of {check.name}")
         digest = hashlib.sha256()
         for name in sorted(names):
             path = self.root / name
@@ -88,12 +88,12 @@ class Claims:
                 digest.update(f"{name}\0{len(content)}\0".encode() + content)
         return digest.hexdigest()[:16]
 
-    def hash_twin(self, claim: Claim, outputs: list[str]) -> str:
+    def hash_twin(self, check: Check, outputs: list[str]) -> str:
         """Covers the twin's tasks, its suite, and the `outputs` of the packages that it needs."""
         tasks = self.read(f"{TWINS}/tasks.toml")
-        row = tasks[claim.twin]
+        row = tasks[check.twin]
         shared = [tasks["kinds"][kind] for kind in row.get("kinds", [])]
-        suite = self.read(f"{TWINS}/suites.toml").get(claim.twin)
+        suite = self.read(f"{TWINS}/suites.toml").get(check.twin)
         return hashlib.sha256(json.dumps([outputs, row, shared, suite], sort_keys=True).encode()).hexdigest()[:16]
 
 

@@ -2,7 +2,7 @@
 //!
 //! A package's recipe shows what the votes say today. The user may still be running what two liars
 //! have said last week, and no recipe leads there once they are removed. Each installation therefore
-//! saves its *trail*: the actions and the outputs on which it has relied.
+//! saves its *install record*: the actions and the outputs on which it has relied.
 
 use std::{collections::BTreeSet, fs, io, path::Path};
 
@@ -24,14 +24,14 @@ use trust::{
 
 const FORMAT: Format = Format { name: "trail", version: 1 };
 
-/// Maximum size of a saved trail, in bytes.
+/// Maximum size of a saved install record, in bytes.
 const BYTES_MAX: u64 = 64 << 20;
 
 const DIRECTORY: &str = "trails";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Trail {
+pub(crate) struct InstallRecord {
     version: u64,
     /// Each step comes after its inputs.
     pub(crate) steps: Vec<Step>,
@@ -113,7 +113,7 @@ impl Step {
     }
 }
 
-impl Trail {
+impl InstallRecord {
     pub(crate) fn new(steps: Vec<Step>) -> Self {
         Self { version: FORMAT.version, steps, is_local: false, is_detached: false, basis: None }
     }
@@ -166,7 +166,8 @@ impl Trail {
         Ok(Some(serde_json::from_str(&text)?))
     }
 
-    /// Replaces the trail of a program, and clears the mark that the earlier trail was refuted.
+    /// Replaces the install record of a program, and clears the mark that the earlier install
+    /// record was refuted.
     pub(crate) fn save(&self, home: &Path, program: &Installed) -> io::Result<()> {
         if Self::read(home, program).as_ref() == Some(self) {
             return Ok(());
@@ -190,7 +191,7 @@ pub(crate) fn mark_refuted(store: &Store, executed: &[ActionId]) -> io::Result<(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         // The build has succeeded, and must not fail because of the installed programs.
         Err(error) => {
-            warn!(%error, "cannot list the trails of the installed programs");
+            warn!(%error, "cannot list the records of the installed programs");
             return Ok(());
         }
     };
@@ -198,8 +199,8 @@ pub(crate) fn mark_refuted(store: &Store, executed: &[ActionId]) -> io::Result<(
     let executed = BTreeSet::from_iter(executed);
     for file in files {
         let file = file?;
-        let Some(trail) = Trail::read_file(&file.path()) else { continue };
-        if trail.steps.iter().any(|step| executed.contains(&step.action) && step.is_refuted(store))
+        let Some(record) = InstallRecord::read_file(&file.path()) else { continue };
+        if record.steps.iter().any(|step| executed.contains(&step.action) && step.is_refuted(store))
         {
             refuted::set(store.home(), &file.file_name().to_string_lossy(), true)?;
         }

@@ -13,7 +13,7 @@ const RECORD: &str = "group";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Ties {
+pub struct LocalGroupSettings {
     /// The tickets in the link with which the store has joined.
     pub nodes: Vec<String>,
     /// The group's first version, if the group is private. A login in the environment of one
@@ -23,7 +23,7 @@ pub struct Ties {
     pub mirror: Option<PathBuf>,
 }
 
-impl Ties {
+impl LocalGroupSettings {
     pub fn path(home: &Path) -> PathBuf {
         home.join("ties.json")
     }

@@ -10,14 +10,14 @@ use run::profile::Selection;
 use crate::machine::{Call, Error, Result, error::extra::ExtraError};
 
 /// The treatment of the errors of single packages.
-pub enum Setbacks {
+pub enum Failures {
     /// The first error ends the operation.
     Fatal,
     /// The errors so far, keyed by the command that could not be upgraded.
     Collected(BTreeMap<Name, Error>),
 }
 
-impl Setbacks {
+impl Failures {
     /// Notes the error of one package, or returns it if it ends the operation.
     pub(super) fn take(
         &mut self,

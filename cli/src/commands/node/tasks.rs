@@ -8,8 +8,8 @@ use std::{
 
 use node::{
     daemon::{
-        Daemon, Follower, Keeper, Kept, Lookout, Pace, ReportTask, Stop, Worked, Worker,
-        sign_due_statements,
+        BuildTask, Daemon, DisputeMonitor, Follower, Pace, ReportTask, Seeded, Seeder, Stop,
+        Worked, sign_due_statements,
     },
     driver::NodeEvent,
     machine::{Error, Event, Frontend, notice::Notice},
@@ -30,8 +30,8 @@ use tracing::{debug, info};
 use trust::turns::Duty;
 
 use super::{
+    alert_sender::{AlertSender, NOT_DELIVERED},
     alerts,
-    courier::{Courier, NOT_DELIVERED},
     troubles::{self, Troubles},
 };
 use crate::{commands::push::Push, context::Context, passphrase};
@@ -55,15 +55,15 @@ struct Shared {
     troubles: Troubles,
 }
 
-/// The state of the chore that builds.
+/// The state of the task that builds.
 #[derive(Default)]
 struct Building {
-    worker: Worker,
+    task: BuildTask,
     /// The last failure of each package.
     failures: BTreeMap<String, Condition>,
 }
 
-/// The front end of the chores, which writes to the log and never prompts.
+/// The front end of the tasks, which writes to the log and never prompts.
 struct Background {
     log: Arc<Mutex<Log>>,
     warned: Mutex<BTreeSet<String>>,
@@ -117,14 +117,20 @@ pub(super) fn spawn(
         &mut daemon,
         &shared,
         "this node keeps nothing for the group",
-        Keeper::default(),
-        Shared::keep,
+        Seeder::default(),
+        Shared::seed,
     );
     start(&mut daemon, &shared, "the mirror gets no updates", None, Shared::push);
-    start(&mut daemon, &shared, "dissent may go unnoticed", Lookout::default(), Shared::look_out);
-    start(&mut daemon, &shared, NOT_DELIVERED, Courier::new(), |shared, courier| {
+    start(
+        &mut daemon,
+        &shared,
+        "dissent may go unnoticed",
+        DisputeMonitor::default(),
+        Shared::watch_disputes,
+    );
+    start(&mut daemon, &shared, NOT_DELIVERED, AlertSender::new(), |shared, alert_sender| {
         shared.check_surroundings();
-        courier.step(&shared.context.call(), &shared.store).map(|()| Pace::Idle)
+        alert_sender.step(&shared.context.call(), &shared.store).map(|()| Pace::Idle)
     });
     daemon
 }
@@ -186,14 +192,14 @@ impl Shared {
     }
 
     fn build(&self, building: &mut Building) -> Step {
-        let worked = building.worker.step(&self.context.call(), &self.store)?;
+        let worked = building.task.step(&self.context.call(), &self.store)?;
         let pace = if worked.is_some() { Pace::Busy } else { Pace::Idle };
         if let Some(worked) = worked {
             self.note_build(building, worked);
             self.vitals.add_news();
         }
 
-        let unfinished = building.worker.unfinished();
+        let unfinished = building.task.unfinished();
         building.failures.retain(|attribute, _| unfinished.contains(attribute.as_str()));
         self.report("packages", building.failures.values().cloned());
         Ok(pace)
@@ -215,7 +221,7 @@ impl Shared {
         let effect = format!("`{name}` {GETS_NO_VOTE}");
         match result {
             Ok(()) => {
-                if !building.worker.has_failed(&attribute) {
+                if !building.task.has_failed(&attribute) {
                     building.failures.remove(&attribute);
                 }
                 self.background.write("built", &format!("built `{name}` {reason}; {left} left"));
@@ -239,9 +245,11 @@ impl Shared {
         Ok(if reported.has_more { Pace::Busy } else { Pace::Idle })
     }
 
-    fn keep(&self, keeper: &mut Keeper) -> Step {
-        let kept = keeper.step(&self.context.call(), &self.store)?;
-        let Some(kept @ Kept { downloaded, evicted, .. }) = kept else { return Ok(Pace::Idle) };
+    fn seed(&self, seeder: &mut Seeder) -> Step {
+        let seeded = seeder.step(&self.context.call(), &self.store)?;
+        let Some(seeded @ Seeded { downloaded, evicted, .. }) = seeded else {
+            return Ok(Pace::Idle);
+        };
         debug!(downloaded, evicted, "compared the store with the group's packages");
         if downloaded > 0 {
             self.vitals.add_news();
@@ -250,11 +258,11 @@ impl Shared {
             self.background
                 .write("evicted", &format!("evicted {}", output::count(evicted, "archive")));
         }
-        self.report("archives", troubles::from_upkeep(&kept));
+        self.report("archives", troubles::from_upkeep(&seeded));
 
         // This step follows every build, download and new version, which all leave gaps in the heap.
         platform::heap::release_free_pages();
-        Ok(if downloaded > 0 || kept.has_more { Pace::Busy } else { Pace::Idle })
+        Ok(if downloaded > 0 || seeded.has_more { Pace::Busy } else { Pace::Idle })
     }
 
     /// `pushed` is the revision that the mirror has.
@@ -273,12 +281,12 @@ impl Shared {
         Ok(Pace::Idle)
     }
 
-    fn look_out(&self, lookout: &mut Lookout) -> Step {
-        let raised = alerts::raise(&self.context.call(), &self.store, lookout, |text| {
+    fn watch_disputes(&self, monitor: &mut DisputeMonitor) -> Step {
+        let raised = alerts::raise(&self.context.call(), &self.store, monitor, |text| {
             self.background.write_warning(text)
         });
         // The next step must not take the findings as reported.
-        raised.map(|()| Pace::Idle).inspect_err(|_| *lookout = Lookout::default())
+        raised.map(|()| Pace::Idle).inspect_err(|_| *monitor = DisputeMonitor::default())
     }
 }
 

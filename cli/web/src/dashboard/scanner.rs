@@ -32,12 +32,12 @@ struct State<T> {
 }
 
 /// Repeats one kind of work on demand.
-pub(super) struct Surveyor<T> {
+pub(super) struct Scanner<T> {
     wanted: Arc<Notify>,
     state: watch::Receiver<State<T>>,
 }
 
-impl<T: Send + Sync + 'static> Surveyor<T> {
+impl<T: Send + Sync + 'static> Scanner<T> {
     /// Starts a task that lasts until the returned value is dropped. `work` gets a function that
     /// shows a preliminary result, and that returns `false` once nobody needs the result.
     pub(super) fn start(

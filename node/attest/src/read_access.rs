@@ -10,11 +10,11 @@ use protocol::secret::Secret;
 use trust::group::admission::Admission;
 
 use crate::group::{GroupFile, Membership};
-use crate::ties::Ties;
+use crate::group_settings::LocalGroupSettings;
 
 /// The readers of a store's shared archives, actions and logs, and of its group's documents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Audience {
+pub enum ReadAccess {
     Everyone,
     /// The nodes that know this secret, and those that the document lists.
     Group(Secret),
@@ -63,29 +63,29 @@ fn is_login_for(address: &str, group: &Membership) -> bool {
     mirrors.any(|mirror| mirror.starts_with(address))
 }
 
-impl Audience {
-    /// Returns the files on which the audience depends.
+impl ReadAccess {
+    /// Returns the files on which the read access depends.
     pub fn files(home: &Path) -> [PathBuf; 4] {
         [
             GroupFile::new(home).path().into(),
-            Ties::path(home),
+            LocalGroupSettings::path(home),
             logins(home).0,
             AdmissionFile::new(home).0.0,
         ]
     }
 
-    /// Reads the audience. An unreadable file may belong to a private group, so an error results
-    /// in [`Audience::Nobody`].
+    /// Finds out who may read. An unreadable file may belong to a private group, so an error
+    /// results in [`ReadAccess::Nobody`].
     pub fn read(home: &Path) -> Self {
         Self::try_read(home).unwrap_or_else(|error| {
             // The error's text may quote the group's secret.
-            tracing::warn!(kind = %error.kind(), "cannot read the audience, so nothing is shared");
+            tracing::warn!(kind = %error.kind(), "cannot tell who may read, so nothing is shared");
             Self::Nobody
         })
     }
 
     fn try_read(home: &Path) -> io::Result<Self> {
-        let is_marked = Ties::read(home)?.private.is_some();
+        let is_marked = LocalGroupSettings::read(home)?.private.is_some();
         let Some(group) = GroupFile::new(home).read().map_err(io::Error::other)? else {
             return Ok(if is_marked { Self::Nobody } else { Self::Everyone });
         };

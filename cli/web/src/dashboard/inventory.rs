@@ -21,8 +21,8 @@ use trust::{
     verdict::Outcome,
 };
 
-/// Maximum number of last entries that a survey reads of each feed, and of this machine's builds. The
-/// built-in set takes about as many.
+/// Maximum number of last entries that an inventory reads of each feed, and of this machine's
+/// builds. The built-in set takes about as many.
 const RECENT_MAX: usize = 12_000;
 
 /// Maximum number of months in an attester's record. Older months are merged into the oldest one
@@ -75,8 +75,8 @@ impl Tally {
 pub(super) type Record = BTreeMap<String, Tally>;
 
 /// All known actions at one point in time.
-pub(super) struct Survey {
-    /// The duration of the survey.
+pub(super) struct Inventory {
+    /// The duration of the inventory.
     pub(super) took: Duration,
     /// The known actions, sorted by name.
     pub(super) builds: Vec<Build>,
@@ -94,7 +94,7 @@ pub(super) struct Survey {
     pub(super) omitted_statements: u64,
 }
 
-impl Survey {
+impl Inventory {
     pub(super) fn take(call: &Call, store: &Arc<Store>) -> Result<Self, CliError> {
         let begun = Instant::now();
         let time = attest::now();
@@ -146,7 +146,7 @@ impl Survey {
     }
 }
 
-/// Returns the actions of a survey, and the number of statements that are too old for it.
+/// Returns the actions of an inventory, and the number of statements that are too old for it.
 fn recent_actions(store: &Store) -> Result<(BTreeSet<ActionId>, u64), CliError> {
     let mut actions = BTreeSet::from_iter(store.disputed_actions()?);
     for built in store.realisations()?.take(RECENT_MAX) {
