@@ -255,6 +255,20 @@ fn anchors_are_those_of_github() {
 }
 
 #[test]
+fn group_client_cannot_evaluate_or_execute() {
+    let mut cargo = std::process::Command::new("cargo");
+    cargo.args(["tree", "--offline", "--package=sync", "--edges=normal", "--prefix=none"]);
+    cargo.current_dir(repository());
+    let tree = tests::run_command(cargo).out;
+
+    let crates = Vec::from_iter(tree.lines().filter_map(|line| line.split(' ').next()));
+    assert!(crates.contains(&"trust"), "{tree}");
+    for name in ["node", "eval", "exec", "run", "sandbox", "wasmtime", "jrsonnet-evaluator"] {
+        assert!(!crates.contains(&name), "`sync` depends on `{name}`");
+    }
+}
+
+#[test]
 fn crates_import_only_later_rows_of_the_architecture() {
     let page = fs::read_to_string(repository().join("docs/contributing/architecture.md")).unwrap();
     let rows =
