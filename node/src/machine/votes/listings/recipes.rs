@@ -100,28 +100,47 @@ impl RecipeSearch<'_> {
             let with_author = RecipeSearch { call, trust, ..*self };
             return with_author.in_project(&from.into(), &author.reference().to_string());
         }
-        if let Some(record) = InstallRecord::read(machine.home(), self.program)
-            && let Some(basis) = &record.basis
-        {
+        let record = InstallRecord::read(machine.home(), self.program);
+        if let Some(basis) = record.as_ref().and_then(|record| record.basis.as_ref()) {
             return self.in_signed_set(basis);
         }
 
         let found = self.in_project(&from.into(), &from.attribute)?;
         let is_from_project = matches!(machine.selected(from), Selected::Own(_));
-        if found.is_some() || is_from_project || !matches!(name, PackageName::Attribute(_)) {
+        if is_from_project || !matches!(name, PackageName::Attribute(_)) {
             return Ok(found);
         }
-        self.in_other_sets()
+        self.in_other_sets(found, record.as_ref())
     }
 
     /// Tries the group's sets and then the built-in set, because the set from which the program was
-    /// installed may have been replaced since.
-    fn in_other_sets(&self) -> Result<Option<JudgedPackage>> {
+    /// installed may have been replaced since. Two versions can give the same bytes, so the recipe
+    /// whose last step is recorded comes before one that was `found` by its output alone.
+    fn in_other_sets(
+        &self,
+        mut found: Option<JudgedPackage>,
+        record: Option<&InstallRecord>,
+    ) -> Result<Option<JudgedPackage>> {
         let attribute = &self.program.from.attribute;
+        let steps = record.map_or(&[][..], |record| &record.steps);
+        let is_exact = |package: &JudgedPackage| {
+            let last = package.last_step().map(|last| last.action);
+            steps.is_empty() || steps.iter().any(|step| Some(step.action) == last)
+        };
+        if found.as_ref().is_some_and(is_exact) {
+            return Ok(found);
+        }
+
         for set in group_sets(self.call)? {
-            if let Some(found) = self.in_origin(Ok(PackageOrigin::Group(set)), attribute)? {
-                return Ok(Some(found));
+            let other = self.in_origin(Ok(PackageOrigin::Group(set)), attribute)?;
+            if other.as_ref().is_some_and(is_exact) {
+                return Ok(other);
             }
+            found = found.or(other);
+        }
+
+        if found.is_some() {
+            return Ok(found);
         }
         self.in_origin(self.call.machine.builtin_origin(), attribute)
     }
