@@ -29,7 +29,7 @@ const VARIABLE: &str = "ASSIZE_LOG";
 
 /// The crates whose events can be shown, where `libp2p` also stands for `libp2p_swarm` and the like.
 /// Other libraries stay silent, because an HTTP client or server may log a header with a token.
-const PARTS: [&str; 5] = ["cli", "libp2p", "mirror", "net", "node"];
+const PARTS: [&str; 6] = ["cli", "libp2p", "mirror", "net", "node", "sync"];
 
 static NODE_LOG: OnceLock<Arc<Mutex<Log>>> = OnceLock::new();
 
@@ -68,7 +68,13 @@ fn parse(value: &str) -> Result<Targets, String> {
     if let Some((unknown, _)) = chosen.iter().find(|(target, _)| !is_part(target)) {
         return Err(format!("`{unknown}` is neither a level nor a part"));
     }
-    Ok(chosen)
+
+    // The group's client is a part of the node, unless it has a level of its own.
+    let level_of = |part: &str| chosen.iter().find(|(target, _)| *target == part);
+    match (level_of("node"), level_of("sync")) {
+        (Some((_, level)), None) => Ok(chosen.with_target("sync", level)),
+        _ => Ok(chosen),
+    }
 }
 
 fn is_part(target: &str) -> bool {
