@@ -112,7 +112,12 @@ impl Club {
 
     /// Lets a member sign that `b` has the output of `a`.
     pub(crate) fn lie(&self, name: &str) {
-        let [a, b] = ["a", "b"].map(|attribute| {
+        self.lie_about(name, "b");
+    }
+
+    /// Lets a member sign that a package has the output of `a`.
+    pub(crate) fn lie_about(&self, name: &str, package: &str) {
+        let [a, b] = ["a", package].map(|attribute| {
             self.ok(&format!("alice -q build {attribute} --json | field action"))
                 .text
                 .parse()

@@ -22,6 +22,7 @@ macro_rules! on_each_host {
 }
 
 mod addresses;
+mod agreement;
 mod authors;
 mod branches;
 mod builders;

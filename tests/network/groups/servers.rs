@@ -136,6 +136,13 @@ impl Host {
         Self::bucket("exec rclone serve s3 --addr $AT --auth-key tester,password files")
     }
 
+    /// Stops the server's process, so that its connections stay unanswered.
+    pub(crate) fn freeze(&self) {
+        let mut kill = Command::new("bash");
+        kill.arg("-c").arg(format!("kill -STOP {}", self.process.id()));
+        assert!(kill.status().unwrap().success());
+    }
+
     pub(crate) fn log(&self, name: &str) -> String {
         fs::read_to_string(self.directory.path().join(name)).unwrap_or_default()
     }
