@@ -274,6 +274,7 @@ def offers() -> None:
     case("withheld_offer", catalogue=withheld)
     case("offer_is_no_package", offer={"built": True})
     case("ok_offer_not_built", offer={"package": True})
+    case("ok_offer_with_facts_for_people", offer=OFFER | {"about": {"license": "MIT"}}, other_offers={".": {}})
     alias = {"package": True, "sameAs": "tool"}
     case("ok_alias", wanted="t", other_offers={"t": alias | {"version": "2.0"}})
     case("alias_of_alias", wanted="u", other_offers={"t": alias, "u": alias | {"sameAs": "t"}})
