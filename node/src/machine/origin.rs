@@ -26,7 +26,7 @@ pub enum PackageOrigin {
     Undelivered(PathBuf),
     /// A signed release.
     Release(Reference),
-    /// Derivations that have no build file of their own, or that of a stranger.
+    /// Derivations that have no build file of their own, or one that the user does not trust.
     Detached,
 }
 

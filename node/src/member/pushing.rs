@@ -166,7 +166,6 @@ impl Push {
     fn write(&self, archives: Archives, options: PushOptions) -> Result<Pushed> {
         let Self { call, store, to, public_version } = self;
         let PushOptions { sources, builder, splits, .. } = options;
-        let reporter = Reporter::open(call, store)?;
         let group = call.machine.group()?;
         let own = call.machine.keys().attesters()?;
         let builder = builder.map(|key| call.machine.unlock(key)).transpose()?;
@@ -177,13 +176,10 @@ impl Push {
             Some(chain) => self.relayed_keys(chain)?,
             None => BTreeSet::new(),
         };
-        let signer = if let Some(key) = builder.as_ref().map(KeyFile::attester) {
-            builder_keys::sign_as(&call.machine, store, group.as_ref(), key)?;
-            keys.remove(&key);
-            if let Some(reporter) = &reporter {
-                reporter.warn_of_false_entries(&[key])?;
-            }
-            builder.clone()
+        let signer = if let Some(builder) = &builder {
+            self.prepare_builder(builder.attester(), group.as_ref())?;
+            keys.remove(&builder.attester());
+            Some(builder.clone())
         } else {
             let feeds = self.sign_own()?;
             keys.extend(feeds.keys);
@@ -210,7 +206,7 @@ impl Push {
             None => group.as_ref().and_then(|group| group.member(&own)).cloned(),
         };
         let builder_statements = match chain {
-            Some(chain) => statements::of_builder(&call.machine, chain)?,
+            Some(chain) => statements::for_builder(&call.machine, chain)?,
             None => Vec::new(),
         };
 
@@ -234,7 +230,7 @@ impl Push {
 
         if let Some(key) = builder {
             self.sign_releases_at_home(&key, &mut pushed)?;
-            if let Some(reporter) = &reporter {
+            if let Some(reporter) = Reporter::open(call, store)? {
                 reporter.sign_at_home(to, key)?;
             }
         }
@@ -242,6 +238,15 @@ impl Push {
             EnvelopePush { call, store, to, group, member, key }.run()?;
         }
         Ok(pushed)
+    }
+
+    /// Lets a key from a file sign this store's builds, and checks the others' results for it.
+    fn prepare_builder(&self, key: AttesterKey, group: Option<&Document>) -> Result<()> {
+        builder_keys::sign_as(&self.call.machine, &self.store, group, key)?;
+        match Reporter::open(&self.call, &self.store)? {
+            Some(reporter) => reporter.warn_of_false_entries(&[key]),
+            None => Ok(()),
+        }
     }
 
     /// Returns the catalogues and the reports of a group. Downloads those that are current.

@@ -59,7 +59,7 @@ pub(crate) fn owed(machine: &Machine, store: &Store) -> Result<Vec<Body>> {
 }
 
 /// Returns the statements about the group for a member whose key is in a file.
-pub(super) fn of_builder(machine: &Machine, chain: &Chain) -> Result<Vec<Body>> {
+pub(super) fn for_builder(machine: &Machine, chain: &Chain) -> Result<Vec<Body>> {
     let approval = Agreement::read(machine.home(), chain)?.chosen(chain).map(Document::approve);
     Ok([chain.current().acknowledge()].into_iter().chain(approval).collect())
 }

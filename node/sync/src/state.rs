@@ -1,4 +1,4 @@
-//! What a client remembers of its last refresh: how much it has asked for, and who was silent.
+//! Remembers a client's last refresh, with its depth and its silent sources.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},

@@ -1,4 +1,4 @@
-//! A group of three members, of whom two must agree. Its set has one package with one step.
+//! A group of three members with a quorum of two. Its set has one package with one step.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -122,7 +122,7 @@ impl Group {
         Body::Built(Attestation { action, outputs, execution_proof: None, platform })
     }
 
-    /// Lets a member vote on so many other actions.
+    /// Lets a member vote on `count` other actions.
     pub(crate) fn lengthen(&mut self, member: usize, count: u16) {
         let outputs = Outputs::from([(name("out"), self.program("other"))]);
         let votes = (0..count).map(|number| {
