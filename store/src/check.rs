@@ -50,10 +50,10 @@ impl LocalBackend {
         let dir = self.journal.dir();
         let mut records = Vec::new();
         let segments = recover::segments(dir).expect("the store has opened this directory");
-        let inventory = recover::inventory(dir, &segments, (1, 0), Some(end), |record, _| {
+        let survey = recover::survey(dir, &segments, (1, 0), Some(end), |record, _| {
             records.push(record.clone());
         });
-        let damage = inventory.expect("the store has opened these files").damage(end);
+        let damage = survey.expect("the store has opened these files").damage(end);
         assert_eq!(damage, [], "the journal is corrupted");
         records
     }

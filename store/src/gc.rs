@@ -148,15 +148,14 @@ impl Store {
     fn pins_in_journal(&self) -> Result<Option<BTreeMap<String, BTreeSet<NarHash>>>, DiskError> {
         let dir = &self.home.journal;
         let mut pins = BTreeMap::new();
-        let inventory =
-            recover::inventory(dir, &recover::segments(dir)?, (1, 0), None, |_, payload| {
-                match Fact::from_bytes(payload) {
-                    Ok(Fact::Pinned { name, nars }) => _ = pins.insert(name, nars),
-                    Ok(Fact::Unpinned { name }) => _ = pins.remove(&name),
-                    _ => {}
-                }
-            })?;
-        Ok((inventory.facts > 0 && inventory.damage(inventory.end).is_empty()).then_some(pins))
+        let survey = recover::survey(dir, &recover::segments(dir)?, (1, 0), None, |_, payload| {
+            match Fact::from_bytes(payload) {
+                Ok(Fact::Pinned { name, nars }) => _ = pins.insert(name, nars),
+                Ok(Fact::Unpinned { name }) => _ = pins.remove(&name),
+                _ => {}
+            }
+        })?;
+        Ok((survey.facts > 0 && survey.damage(survey.end).is_empty()).then_some(pins))
     }
 
     fn sweep(&self, options: &GcOptions, start: SystemTime) -> Result<GcReport, LookupError> {

@@ -25,7 +25,7 @@ use crate::{
     index::{Index, buffer::BufferedIndex, remove_torn_snapshots},
     journal::{
         Journal, newer,
-        recover::{self, Inventory},
+        recover::{self, Survey},
     },
     link::{Entered, Link, Search, StoreEvent},
     lock::{Access, FileLock},
@@ -234,36 +234,35 @@ pub(crate) fn recover(
             (1, 0)
         }
     };
-    let (mut inventory, mut index) = replay(home, &segments, from, id, index)?;
-    if !inventory.gaps.is_empty() {
+    let (mut survey, mut index) = replay(home, &segments, from, id, index)?;
+    if !survey.gaps.is_empty() {
         reason = Some(RebuildReason::JournalRepaired);
         // Discard the index before the locations change, because the process may be killed in
         // between.
         drop(index);
         discard_index(home)?;
-        repair(home, id, &inventory, notices)?;
+        repair(home, id, &survey, notices)?;
         let (fresh, _) = open_index(home, notices)?;
-        (inventory, index) = replay(home, &recover::segments(&home.journal)?, (1, 0), id, fresh)?;
+        (survey, index) = replay(home, &recover::segments(&home.journal)?, (1, 0), id, fresh)?;
     }
-    if let Some(torn) = inventory.torn {
+    if let Some(torn) = survey.torn {
         let saved = recover::save_torn(&home.journal, &home.quarantine, torn)?;
         let (segment, at, to) = torn;
         notices.push(Notice::TornTail { segment, at, cut: to - at, saved });
     }
+    notices
+        .extend(survey.missing.iter().map(|segment| Notice::SegmentMissing { segment: *segment }));
     notices.extend(
-        inventory.missing.iter().map(|segment| Notice::SegmentMissing { segment: *segment }),
-    );
-    notices.extend(
-        inventory
+        survey
             .unknown
             .iter()
             .map(|(segment, at)| Notice::UnknownFact { segment: *segment, at: *at }),
     );
-    let tail = recover::open_tail(&home.journal, id, &inventory)?;
+    let tail = recover::open_tail(&home.journal, id, &survey)?;
     if let Some(reason) = reason
-        && (inventory.facts > 0 || reason == RebuildReason::Requested)
+        && (survey.facts > 0 || reason == RebuildReason::Requested)
     {
-        notices.push(Notice::IndexRebuilt { reason, facts: inventory.facts });
+        notices.push(Notice::IndexRebuilt { reason, facts: survey.facts });
     }
     Ok((Journal::new(home.journal.clone(), id, tail), index))
 }
@@ -318,16 +317,16 @@ pub(crate) fn discard_index(home: &Home) -> Result<(), DiskError> {
 fn repair(
     home: &Home,
     id: [u8; 16],
-    inventory: &Inventory,
+    survey: &Survey,
     notices: &mut Vec<Notice>,
 ) -> Result<(), DiskError> {
-    let lost = inventory.gaps.iter().filter(|(_, from, to)| from != to);
+    let lost = survey.gaps.iter().filter(|(_, from, to)| from != to);
     notices.extend(lost.map(|(segment, from, to)| Notice::JournalDamaged {
         segment: *segment,
         from: *from,
         to: *to,
     }));
-    for segment in inventory.damaged_segments() {
+    for segment in survey.damaged_segments() {
         let saved = recover::rewrite(&home.journal, segment, id, &home.tmp, &home.quarantine)?;
         notices.push(Notice::SegmentRewritten { segment, saved });
     }
@@ -341,10 +340,10 @@ fn replay(
     from: (u32, u32),
     id: [u8; 16],
     index: Index,
-) -> Result<(Inventory, BufferedIndex), OpenError> {
+) -> Result<(Survey, BufferedIndex), OpenError> {
     let index = BufferedIndex::new(index, id);
     let mut applied = Ok(());
-    let inventory = recover::inventory(&home.journal, segments, from, None, |record, _| {
+    let survey = recover::survey(&home.journal, segments, from, None, |record, _| {
         if applied.is_ok() {
             applied = index.push([record.clone()]);
         }
@@ -354,9 +353,9 @@ fn replay(
         return Err(error.into());
     }
     if from == (1, 0) {
-        newer::retain(&home.journal, &inventory.guarded)?;
+        newer::retain(&home.journal, &survey.guarded)?;
     }
-    Ok((inventory, index))
+    Ok((survey, index))
 }
 
 /// Returns a random id for a new journal.

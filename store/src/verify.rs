@@ -166,8 +166,8 @@ impl LocalBackend {
         let segments = recover::segments(self.journal.dir())?;
         let mut pins = BTreeMap::new();
         let mut faults = 0;
-        let inventory =
-            recover::inventory(self.journal.dir(), &segments, (1, 0), Some(end), |record, _| {
+        let survey =
+            recover::survey(self.journal.dir(), &segments, (1, 0), Some(end), |record, _| {
                 let found = match &record.update {
                     IndexUpdate::Pinned(name) => {
                         pins.insert(name.clone(), record.at);
@@ -182,8 +182,8 @@ impl LocalBackend {
                 // If the index cannot be read, count this as a difference.
                 faults += u64::from(!found.unwrap_or(false));
             })?;
-        report.facts = inventory.facts;
-        report.journal = inventory.damage(end);
+        report.facts = survey.facts;
+        report.journal = survey.damage(end);
         let known = self.peek(Index::pins).unwrap_or_default();
         faults += u64::from(known.into_iter().collect::<BTreeMap<_, _>>() != pins);
         let entries = self.peek(|index| {

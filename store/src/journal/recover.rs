@@ -31,7 +31,7 @@ const HEADER_BYTES_MAX: u64 = 4096;
 
 /// The result of scanning part of the journal.
 #[derive(Debug, Default)]
-pub(crate) struct Inventory {
+pub(crate) struct Survey {
     /// The number of intact facts.
     pub(crate) facts: u64,
     /// Ranges without valid records, as `(segment, start, end)`.
@@ -103,16 +103,16 @@ pub(crate) fn contains_record(dir: &Path, at: Location, crc: u32) -> Result<bool
 /// The scan stops at `until`, because later records have not been acknowledged yet. It holds one
 /// segment in memory at a time. A record of a newer version is guarded before `each` sees any later
 /// record, because the next scan may begin after that one.
-pub(crate) fn inventory(
+pub(crate) fn survey(
     dir: &Path,
     segments: &[u32],
     from: (u32, u32),
     until: Option<(u32, u32)>,
     mut each: impl FnMut(&JournalRecord, &[u8]),
-) -> Result<Inventory, DiskError> {
-    let mut inventory = Inventory { end: from, ..Inventory::default() };
+) -> Result<Survey, DiskError> {
+    let mut survey = Survey { end: from, ..Survey::default() };
     let last = until.map_or(segments.last().copied().unwrap_or(0), |(segment, _)| segment);
-    inventory.missing = (from.0..=last).filter(|n| segments.binary_search(n).is_err()).collect();
+    survey.missing = (from.0..=last).filter(|n| segments.binary_search(n).is_err()).collect();
     for segment in segments.iter().copied().filter(|n| (from.0..=last).contains(n)) {
         let path = segment_path(dir, segment);
         let start = if segment == from.0 { from.1 } else { 0 };
@@ -123,29 +123,29 @@ pub(crate) fn inventory(
         file.take(end.saturating_sub(start).into())
             .read_to_end(&mut bytes)
             .context("read", &path)?;
-        inventory.end = (segment, start);
+        survey.end = (segment, start);
         for piece in frame::pieces(&bytes, start) {
             match piece {
                 Piece::Record { at, frame } => {
-                    inventory.record(dir, segment, at, frame, &mut each)?;
-                    inventory.end = (segment, at + FRAME_HEADER_BYTES + frame.payload.len() as u32);
+                    survey.record(dir, segment, at, frame, &mut each)?;
+                    survey.end = (segment, at + FRAME_HEADER_BYTES + frame.payload.len() as u32);
                 }
                 Piece::Gap { from, to }
                     if segment == last && (to - start) as usize == bytes.len() =>
                 {
-                    inventory.torn = Some((segment, from, to));
+                    survey.torn = Some((segment, from, to));
                 }
-                Piece::Gap { from, to } => inventory.gaps.push((segment, from, to)),
+                Piece::Gap { from, to } => survey.gaps.push((segment, from, to)),
             }
         }
-        if inventory.end == (segment, 0) && segment != last {
-            inventory.gaps.push((segment, 0, 0));
+        if survey.end == (segment, 0) && segment != last {
+            survey.gaps.push((segment, 0, 0));
         }
     }
-    Ok(inventory)
+    Ok(survey)
 }
 
-impl Inventory {
+impl Survey {
     fn record(
         &mut self,
         dir: &Path,
@@ -209,18 +209,14 @@ impl Inventory {
 /// Opens the end of the journal for appending. If the journal is new, creates its first segment.
 ///
 /// The journal must have no gaps. An incomplete append at the end is removed.
-pub(crate) fn open_tail(
-    dir: &Path,
-    id: [u8; 16],
-    inventory: &Inventory,
-) -> Result<Tail, DiskError> {
-    let (segment, end) = inventory.end;
+pub(crate) fn open_tail(dir: &Path, id: [u8; 16], survey: &Survey) -> Result<Tail, DiskError> {
+    let (segment, end) = survey.end;
     if end == 0 {
         return Tail::create(dir, id, segment.max(1));
     }
     let path = segment_path(dir, segment);
     let file = OpenOptions::new().read(true).write(true).open(&path).context("open", &path)?;
-    if inventory.torn.is_some() {
+    if survey.torn.is_some() {
         file.set_len(end.into()).and_then(|()| sync_file(&file)).context("shorten", &path)?;
     } else {
         // The previous owner may have been killed before it could sync the file. A statement that
