@@ -121,6 +121,13 @@ def programs(lab, store):
     our_time, their_time = map(statistics.median, zip(*times, strict=True))
     print(f"install tree: {our_time:.2f} s, {our_time / their_time:.2f} times Nix's")
 
+    sizes = []
+    for command in ("info", "install"):
+        curious = newcomer(lab)
+        measure(curious, f"assize join '{link}' --yes")
+        sizes.append(measure(curious, f"assize {command} xz")[1])
+    print(f"info xz: {sizes[0] // 1000} kB, {sizes[0] / sizes[1]:.2f} times its installation")
+
     for name in PROGRAMS:
         measure(user, f"{user.store}/bin/{name} {'-v' if name == 'lua' else '--version'}")
     used = disk(user.store)
