@@ -118,7 +118,7 @@ impl InstallRecord {
         Self { version: FORMAT.version, steps, is_local: false, is_detached: false, basis: None }
     }
 
-    pub(crate) fn from_entries(details: &Details, basis: Basis) -> Self {
+    pub(crate) fn from_results(details: &Details, basis: Basis) -> Self {
         let steps =
             details.steps.iter().map(|step| Step::new(&step.name, step.action, &step.outputs));
         Self { basis: Some(basis), ..Self::new(steps.collect()) }

@@ -222,7 +222,7 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
             "the members have not built `{package}` in the current set yet; it has the same version, but its build may still change"
         )),
         Notice::ReportUndelivered => warning(
-            "no node of the group has fetched this member's signed results, so users may need the full graph; run `assize node start`, or `assize group build` again",
+            "no node of the group has fetched this member's signed results, so users may need the full graph; keep a node running with `assize node start`, or run `assize group build` again",
         ),
         Notice::UselessDelay => {
             warning("the delay has no effect, because no new package set is waiting")

@@ -17,7 +17,6 @@ use node::{
     machine::{MemberError, group::updates, prebuilt},
     member::pushing,
     shell::quote,
-    sync::Depth,
 };
 use platform::paths::Real as _;
 use report::{
@@ -77,7 +76,7 @@ impl GroupCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         match self {
             Self::Show { link: true, .. } if !context.json => {
-                context.call().refresh(Depth::Reports)?;
+                context.call().refresh_for_listing()?;
                 let group = context.machine.group()?.ok_or(MemberError::NoGroup)?;
                 output::say(&join::link(context, &group)?.to_string())?;
             }

@@ -131,8 +131,9 @@ pub(crate) struct Upgrade {
 impl Upgrade {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = self.installing.building.for_programs(&context.call());
-        // After a failure, each program of the group reports it. The others are still upgraded.
-        if let Err(Error::Interrupted) = call.refresh(Depth::Reports) {
+        // After a failure, the programs of other projects are still upgraded.
+        let refreshed = call.refresh(Depth::Reports);
+        if let Err(Error::Interrupted) = refreshed {
             return Err(Error::Interrupted.into());
         }
 
@@ -150,6 +151,17 @@ impl Upgrade {
                 .complete_hint(&context.hints)
                 .report(context.json);
         }
+        if code == ExitCode::SUCCESS && follows_group(context, &self.names)? {
+            refreshed?;
+        }
         Ok(code)
     }
+}
+
+/// Returns `true` if one of these programs comes from no project. An empty list stands for all.
+pub(super) fn follows_group(context: &Context, names: &[Name]) -> Result<bool, CliError> {
+    let mut programs = context.machine.profile()?.programs()?.into_iter();
+    Ok(programs.any(|(name, program)| {
+        program.from.file.is_none() && (names.is_empty() || names.contains(&name))
+    }))
 }

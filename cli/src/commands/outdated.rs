@@ -14,6 +14,7 @@ use report::{
 };
 use serde::Serialize;
 
+use super::install::follows_group;
 use crate::context::Context;
 
 /// List what `assize upgrade` and `assize use --update` would change
@@ -43,9 +44,9 @@ struct Row {
 
 impl Outdated {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        // If the group cannot be updated, each check that depends on it reports the error below.
-        // Programs from other projects can still be checked.
-        let call = context.call().refresh_for_listing().unwrap_or_else(|_| context.call());
+        // If the group cannot be updated, programs from other projects can still be checked.
+        let refreshed = context.call().refresh_for_listing();
+        let call = refreshed.as_ref().map_or_else(|_| context.call(), Call::clone);
 
         let installed = context.machine.profile()?.programs()?;
         let pinned = self.selected_tools();
@@ -70,7 +71,13 @@ impl Outdated {
             current: program.current,
             pinned: false,
         }));
+        let has_pins = matches!(pinned, Ok(Some(_)));
         let checked = pinned.and_then(|pinned| add_pinned_rows(&call, pinned, &mut rows));
+
+        // A program that could not be checked has already reported the cause.
+        let uses_group = has_pins || follows_group(context, &self.names)?;
+        let failure = refreshed.err().filter(|_| is_complete && uses_group);
+        let checked = failure.map_or(checked, Err);
 
         print(context, &rows, is_complete && checked.is_ok())?;
         node::machine::votes::programs::warn_of_commands(&call, None);

@@ -160,7 +160,7 @@ impl Run {
             let origin = call.resolve(&project, Some(&self.attribute), Mode::Build)?;
             let options = self.building.options();
             if let Some(downloaded) =
-                call.download_by_entries(&origin, &self.attribute, &options)?
+                call.download_by_results(&origin, &self.attribute, &options)?
             {
                 check_arguments(&downloaded.root.access, grants)?;
                 store = downloaded.store;

@@ -36,6 +36,7 @@ impl Call {
         if !self.request.refreshes_itself || !project.means_set() {
             return Ok(());
         }
-        self.refresh_for_released_caller()
+        // The caller may go on to count single votes.
+        self.latest_group().map(drop)
     }
 }

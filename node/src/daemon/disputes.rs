@@ -60,7 +60,7 @@ impl DisputeMonitor {
 
         // Saved progress spares a restarted node from reading all votes again. If the cache entry
         // is missing or damaged, the search starts over.
-        let cursor = format!("dispute monitor {:?}", store.home());
+        let cursor = format!("lookout {:?}", store.home());
         let cache = call.machine.cache();
         let saved = cache.get(cursor.as_bytes());
         let mut progress: Progress =

@@ -30,6 +30,8 @@ pub(crate) struct Request {
     pub(crate) commit: Option<String>,
     /// `true` if nothing may be requested from servers or peers.
     pub(crate) offline: bool,
+    /// `true` if the call is offline only because its group is silent. Other servers may answer.
+    pub(crate) is_group_silent: bool,
     /// The part of the feeds that the call loads when it needs old votes.
     pub(crate) depth: Depth,
     /// The options for the outputs that evaluations read.
@@ -132,11 +134,22 @@ impl Call {
 
     /// Returns a call that requests nothing from servers or peers.
     pub fn offline(&self) -> Self {
-        self.with(|request| request.offline = true)
+        self.with(|request| {
+            request.offline = true;
+            request.is_group_silent = false;
+        })
     }
 
     pub fn is_offline(&self) -> bool {
         self.request.offline
+    }
+
+    /// Returns a call for servers outside the group, whose silence says nothing about them.
+    pub(crate) fn beyond_group(&self) -> Self {
+        self.with(|request| {
+            request.offline &= !request.is_group_silent;
+            request.is_group_silent = false;
+        })
     }
 
     /// Returns a call that builds nothing, not even for its evaluations.
@@ -149,10 +162,7 @@ impl Call {
 
     /// Returns a call that uses only the store: it asks no source, and builds nothing.
     pub fn within_store(&self) -> Self {
-        self.without_builds().with(|request| {
-            request.offline = true;
-            request.sync_state = SyncState::default();
-        })
+        self.without_builds().offline().with(|request| request.sync_state = SyncState::default())
     }
 
     /// Returns a silent call that judges by the group's policy, and builds nothing.

@@ -83,7 +83,7 @@ pub fn build(call: &Call, work: &GroupWork<'_>) -> Result<GroupBuild> {
 
     // Each package would otherwise connect to the group's nodes anew.
     let _connected = call.connect(&store, Reach::Peers)?;
-    call.load_votes(&store)?;
+    call.refresh_unless_recent(&store, call.request.depth)?;
     let group = machine.group()?.ok_or(MemberError::NoGroup)?;
     group.check_expiry(attest::now())?;
 

@@ -98,16 +98,16 @@ struct Push {
 /// Like [`Call::push`], with all options.
 pub fn push(call: &Call, place: &Path, options: PushOptions) -> Result<Pushed> {
     let call = call.with_whole_feeds();
+    let store = call.machine.store()?;
     if options.sources == Some(Sources::Private) {
-        call.refresh_once()?;
+        call.refresh_unless_recent(&store, Depth::WholeFeeds)?;
         call.client()?.check_mirrors_are_guarded()?;
     }
 
     let public_version = public_version(&call.machine)?;
     let archives = archives_or_default(&call.machine, options.archives)?;
-    let store = call.machine.store()?;
     let to = Arc::new(destination(&call.machine, &store, place)?);
-    call.refresh(Depth::WholeFeeds)?;
+    call.refresh_unless_recent(&store, Depth::WholeFeeds)?;
 
     let push = Push { call, store, to, public_version };
     let pushed = push.write(archives, options)?;

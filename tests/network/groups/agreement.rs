@@ -211,4 +211,30 @@ fn member_without_a_node_delivers_its_report_or_says_that_it_could_not() {
 
     club.ok("carol group build a; alice node stop; carol group build b")
         .has("no node of the group has fetched");
+    club.ok("carol node start; carol group build app").has("no node of the group has fetched");
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn failed_refresh_is_not_taken_for_a_lack_of_news() {
+    let club = club();
+    club.ok("dave install app; echo { >dave/logins.json");
+    for command in ["outdated", "upgrade"] {
+        club.ok(&format!("if dave {command}; then false; fi")).has("logins.json");
+    }
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn silent_group_does_not_hide_an_authors_mirror() {
+    let club = club();
+    let author = Host::plain();
+    let link = club.ok(&format!(
+        "{}\nerin -q publish -f set app; erin -q --json push $DEST --url $URL | jq -r .data.releases[0]",
+        author.prelude
+    ));
+    let link = link.text.lines().last().unwrap();
+
+    club.host.freeze();
+    club.ok(&format!("dave info '{link}'")).has("1.0.0");
 }

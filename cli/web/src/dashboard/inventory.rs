@@ -21,7 +21,7 @@ use trust::{
     verdict::Outcome,
 };
 
-/// Maximum number of last entries that an inventory reads of each feed, and of this machine's
+/// Maximum number of last entries that a scan reads of each feed, and of this machine's
 /// builds. The built-in set takes about as many.
 const RECENT_MAX: usize = 12_000;
 
@@ -76,7 +76,7 @@ pub(super) type Record = BTreeMap<String, Tally>;
 
 /// All known actions at one point in time.
 pub(super) struct Inventory {
-    /// The duration of the inventory.
+    /// The duration of the scan.
     pub(super) took: Duration,
     /// The known actions, sorted by name.
     pub(super) builds: Vec<Build>,

@@ -194,6 +194,9 @@ fn shell_for(
     if let Some(own) = build.inputs.get(&shell_input()).filter(|_| has_scripts) {
         return Ok(*own);
     }
+
+    // Only now does a project turn out to need the group's set.
+    call.refresh_once()?;
     let (origin, evaluation) =
         call.with_commit(None).evaluate_name(&Project::builtin(), Some(SHELL), Mode::Build)?;
     let built = call.build_from(store, &origin, &evaluation, options)?.roots;

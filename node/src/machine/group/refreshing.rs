@@ -92,7 +92,10 @@ impl Call {
 
         let answered_at = self.offline_client().answered_at();
         self.machine.tell(Notice::OldKnowledge { answered_at });
-        self.offline().with(|request| request.sync_state = SyncState::default())
+        self.offline().with(|request| {
+            request.is_group_silent = true;
+            request.sync_state = SyncState::default();
+        })
     }
 
     /// Returns the mirrors of the last refresh.

@@ -6,9 +6,8 @@ use run::profile::{Installed, ProfileError};
 use serde::Serialize;
 
 use crate::machine::{
-    Call, Error, Event, PackageOrigin, Project, Result, Supply, inspect::catalogue::Description,
-    notice::Notice, package_name::PackageName, release::by_name::OpenedRelease,
-    results::lookup::program_output,
+    Call, Error, Event, PackageOrigin, Project, Result, Supply, notice::Notice,
+    package_name::PackageName, release::by_name::OpenedRelease, results::lookup::program_output,
 };
 
 /// An installed program whose package has changed. The versions are equal if only its build has.
@@ -98,7 +97,7 @@ impl Call {
             return Ok(Some(Current { version: accepted.details.package.version, output }));
         }
 
-        let Description { entry, supply, .. } = self.describe_in(origin, attribute)?;
+        let (entry, supply) = self.describe_briefly(origin, attribute)?;
         let output = match supply {
             Supply::Store { nar } | Supply::Download { nar, .. } => Some(nar),
             Supply::Build { .. } => None,

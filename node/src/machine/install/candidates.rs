@@ -33,7 +33,7 @@ pub(super) struct Candidate {
     pub(super) implied: Vec<Permission>,
     /// `true` if the root comes from the members' signed results. The evaluation then has no
     /// derivations.
-    pub(super) is_from_entries: bool,
+    pub(super) is_from_results: bool,
 }
 
 /// Packages, keyed by command name.
@@ -105,7 +105,7 @@ impl Call {
             release: Some(found),
             trusting: if let PackageName::Link(_) = package { Some(call) } else { None },
             implied: Vec::new(),
-            is_from_entries: false,
+            is_from_results: false,
         })
     }
 
@@ -115,7 +115,7 @@ impl Call {
     }
 
     pub(super) fn candidate_in(&self, origin: PackageOrigin, from: Selection) -> Result<Candidate> {
-        match self.candidate_from_entries(&origin, &from)? {
+        match self.candidate_from_results(&origin, &from)? {
             Some(candidate) => Ok(candidate),
             None => self.evaluated_candidate(origin, from),
         }
@@ -141,7 +141,7 @@ impl Call {
             release: None,
             trusting: None,
             implied,
-            is_from_entries: false,
+            is_from_results: false,
         })
     }
 

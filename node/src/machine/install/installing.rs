@@ -8,6 +8,7 @@ use eval::Root;
 use protocol::name::Name;
 use run::profile::{Installed, Programs, Switch};
 use store::Store;
+use sync::Depth;
 use tracing::debug;
 
 use crate::install_records::InstallRecord;
@@ -37,7 +38,7 @@ impl Call {
         self.install_partially(plan, options, &mut Failures::Fatal)
     }
 
-    /// Like [`Call::install`], without the packages whose errors `setbacks` takes.
+    /// Like [`Call::install`], without the packages whose errors `failures` takes.
     #[doc(hidden)]
     pub fn install_partially(
         &self,
@@ -123,7 +124,7 @@ impl Call {
         let store = self.machine.store()?;
         let packages = candidates
             .values()
-            .filter(|candidate| !candidate.is_from_entries)
+            .filter(|candidate| !candidate.is_from_results)
             .map(|candidate| (&candidate.origin, &candidate.evaluation));
         let announced = self.announce_builds(&store, packages, options);
 
@@ -142,7 +143,7 @@ impl Call {
         for (name, candidate) in candidates {
             let from = candidate.from.clone();
             let package = [(&candidate.origin, &candidate.evaluation)];
-            let announced = if is_announced || candidate.is_from_entries {
+            let announced = if is_announced || candidate.is_from_results {
                 Ok(None)
             } else {
                 self.announce_builds(&store, package, options)
@@ -167,10 +168,11 @@ impl Call {
         candidate: &Candidate,
         options: &BuildOptions,
     ) -> Result<Supplied> {
-        if candidate.is_from_entries {
+        if candidate.is_from_results {
             // A dissent may have arrived while the user was reading the plan.
+            self.refresh_unless_recent(store, Depth::Reports)?;
             if let Some(downloaded) =
-                self.download_by_entries(&candidate.origin, &candidate.from.attribute, options)?
+                self.download_by_results(&candidate.origin, &candidate.from.attribute, options)?
             {
                 let Downloaded { package, root, bill, record, .. } = downloaded;
                 self.report_security_gaps(name, &bill);

@@ -109,7 +109,7 @@ impl Call {
         self.plan_partial_upgrade(names, &mut Failures::Fatal)
     }
 
-    /// Like [`Call::plan_upgrade`], without the packages whose errors `setbacks` takes.
+    /// Like [`Call::plan_upgrade`], without the packages whose errors `failures` takes.
     #[doc(hidden)]
     pub fn plan_partial_upgrade(
         &self,

@@ -32,7 +32,7 @@ pub struct Downloaded {
 
 impl Call {
     /// Returns `None` unless the entries accept the package.
-    pub(super) fn candidate_from_entries(
+    pub(super) fn candidate_from_results(
         &self,
         origin: &PackageOrigin,
         from: &Selection,
@@ -51,7 +51,7 @@ impl Call {
             evaluation: Evaluation { roots: vec![root], ..Evaluation::default() },
             release: None,
             trusting: None,
-            is_from_entries: true,
+            is_from_results: true,
         }))
     }
 
@@ -59,7 +59,7 @@ impl Call {
     /// The caller then evaluates the package, and either builds it or learns why it is not
     /// accepted.
     #[doc(hidden)]
-    pub fn download_by_entries(
+    pub fn download_by_results(
         &self,
         origin: &PackageOrigin,
         attribute: &str,
@@ -92,7 +92,7 @@ impl Call {
             main: root.main.clone(),
         };
         let Accepted { set, name, supports, details, .. } = accepted;
-        let record = InstallRecord::from_entries(
+        let record = InstallRecord::from_results(
             &details,
             Basis { set, name, supports, is_confirmed: false },
         );

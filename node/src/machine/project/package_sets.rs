@@ -190,7 +190,7 @@ impl Call {
         work: impl FnOnce(&fetch::Config, &Path) -> Result<T, FetchError> + Send + 'static,
     ) -> Result<(T, tempfile::TempDir)> {
         let mut config = self.machine.config()?.fetch;
-        config.offline |= self.request.offline;
+        config.offline |= self.beyond_group().is_offline();
         let scratch = tree::scratch(self.machine.cache())?;
         let result = self
             .block_on_thread(move || work(&config, scratch.path()).map(|done| (done, scratch)))?;

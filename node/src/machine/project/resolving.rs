@@ -1,4 +1,5 @@
-//! Resolves a name to the place from which its package comes. Nothing here refreshes the group.
+//! Resolves a name to the place from which its package comes. This adopts no version of the
+//! group, except for a released program, which cannot refresh by itself.
 
 use eval::Mode;
 

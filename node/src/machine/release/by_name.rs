@@ -38,7 +38,7 @@ impl Call {
     pub fn trusting(&self, author: &AuthorLink) -> Result<Self> {
         let store = self.machine.store()?;
         self.load_votes(&store)?;
-        let call = self.with(|request| {
+        let call = self.beyond_group().with(|request| {
             request.author = Some(author.clone());
             request.sync_state = SyncState::default();
         });

@@ -120,11 +120,11 @@ pub fn summarize(
         (is_undisputed, row.summary.as_ref().map(|summary| summary.judged))
     });
 
-    let uses_entries = set.catalogue().is_some() && !call.machine.whole_config()?.full_graph;
+    let uses_results = set.catalogue().is_some() && !call.machine.whole_config()?.full_graph;
     let mut trust = None;
     for row in outdated {
         let signed =
-            if uses_entries { from_entries(call, &reports, set, &row.listing)? } else { None };
+            if uses_results { from_results(call, &reports, set, &row.listing)? } else { None };
         let summary = match signed {
             Some(summary) => summary,
             None => from_graph(call, store, &mut trust, set, &row.listing)?,
@@ -157,7 +157,7 @@ fn cached_row(call: &Call, key: &[u8], state: &str, listing: Listing) -> Row {
 
 /// Summarizes a package from the members' signed results. Returns `None` if those leave a doubt
 /// that only the votes on the package's steps can settle.
-fn from_entries(
+fn from_results(
     call: &Call,
     reports: &Reports,
     set: &PackageSet,

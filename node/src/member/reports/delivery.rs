@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use net::control::NodeClient;
 use protocol::id::NarHash;
 use sync::Depth;
 use trust::results::{SignedResult, table};
@@ -21,12 +22,12 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(35);
 const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 
 impl Reporter {
-    /// Keeps a temporary node running until the pages have arrived, and warns if they do not. A
-    /// running node serves them by itself.
+    /// Keeps a node running until another one has the pages, and warns if none fetches them. A node
+    /// that the group lists serves them by itself.
     pub fn deliver(&self) -> Result<()> {
         let files = self.call.machine.group_files();
-        let is_running = net::control::NodeClient::connect(self.store.home()).is_ok();
-        if is_running || !files.has_nodes()? || self.call.is_offline() {
+        let is_server = NodeClient::connect(self.store.home()).is_ok() && files.is_listed()?;
+        if is_server || !files.has_nodes()? || self.call.is_offline() {
             return Ok(());
         }
 

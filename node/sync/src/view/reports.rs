@@ -1,4 +1,5 @@
-//! Finds the members' entries for a name, and asks [`trust::results::verdict`] whether they suffice.
+//! Finds the members' signed results for a name, and asks [`trust::results::verdict`] whether they
+//! suffice.
 
 use std::sync::Arc;
 
@@ -35,17 +36,18 @@ pub struct Reports {
     checkpoints: Vec<FeedCheckpoint>,
 }
 
-/// A package that the members' entries accept.
+/// A package that the members' signed results accept.
 pub struct Accepted {
     pub set: NarHash,
-    /// The name of the entries, which differs from the requested one if that is an alias.
+    /// The name of the results, which differs from the requested one if that is an alias.
     pub name: String,
     pub details: Details,
     pub supports: Vec<Support>,
     pub verdict: Verdict,
 }
 
-/// A package, or the reason why its entries do not suffice. The outer error is a local failure.
+/// A package, or the reason why its signed results do not suffice. The outer error is a local
+/// failure.
 type Judged = Result<Result<Accepted, Doubt>>;
 
 impl GroupClient {
@@ -161,7 +163,7 @@ impl Reports {
         self.verifier().tables(*set)
     }
 
-    /// Returns the entries of all members for a name.
+    /// Returns the signed results of all members for a name.
     pub fn supports(&self, set: &NarHash, name: &str) -> Result<Vec<Support>, Doubt> {
         self.verifier().supports(&|pages| self.pages.load(pages), *set, name)
     }
@@ -178,7 +180,7 @@ impl Reports {
         }
     }
 
-    /// Judges a package by entries that have been found.
+    /// Judges a package by signed results that have been found.
     pub fn accept(
         &self,
         set: &NarHash,

@@ -62,11 +62,22 @@ impl Call {
         self.describe_in(&self.resolve(project, Some(name), Mode::Build)?, name)
     }
 
-    pub(crate) fn describe_in(
+    /// Returns a package without its contents, which would take further evaluations.
+    pub(crate) fn describe_briefly(
         &self,
         origin: &PackageOrigin,
         attribute: &str,
-    ) -> Result<Description> {
+    ) -> Result<(Entry, Supply)> {
+        if let PackageOrigin::Group(set) = origin
+            && let Some(Description { entry, supply, .. }) =
+                self.describe_offered(set, attribute)?
+        {
+            return Ok((entry, supply));
+        }
+        self.describe_evaluated(origin, attribute)
+    }
+
+    fn describe_in(&self, origin: &PackageOrigin, attribute: &str) -> Result<Description> {
         if let PackageOrigin::Group(set) = origin
             && let Some(description) = self.describe_offered(set, attribute)?
         {
