@@ -172,7 +172,10 @@ fn watcher_sees_only_paths(club: &Club) {
     );
     club.ok("carol group build b; carol -q push $DEST/alice");
     let news = requests("dave fetch a");
-    assert!(news.len() == 3 && news[0].contains(" 206 "), "{news:?}");
+    // The archives are Carol's new report, and the page of her results.
+    let kinds = Vec::from_iter(news.iter().filter_map(|line| line.split(['/', ' ']).next()));
+    assert_eq!(kinds, ["archives", "archives", "feeds", "group", "heads"], "{news:?}");
+    assert!(news[2].contains(" 206 "), "{news:?}");
 }
 
 #[test]
