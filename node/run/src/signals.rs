@@ -47,6 +47,9 @@ pub(crate) const STOPPING: [i32; 2] = [19, 20];
 /// The time in which a program must receive an urgent signal.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Maximum time that a process waits for the Ctrl-C of which its child has died.
+const HANDLER_TIMEOUT: Duration = Duration::from_millis(250);
+
 /// The dispositions of a signal.
 const DEFAULT: u8 = 0;
 const IGNORE: u8 = 1;
@@ -65,6 +68,8 @@ pub(crate) struct Signals {
     pub(crate) is_make: AtomicBool,
     /// `true` once the `SIGTERM` of a stopped run has gone to a handler.
     had_handler: AtomicBool,
+    /// `true` once this process has received `SIGINT`.
+    had_ctrl_c: AtomicBool,
     /// `true` once a thread has begun to end this process.
     is_ending: AtomicBool,
     watcher: OnceLock<Watcher>,
@@ -132,6 +137,7 @@ impl Signals {
             // A child of make gets no time after a stop.
             self.is_make.store(false, SeqCst);
             self.had_handler.store(false, SeqCst);
+            self.had_ctrl_c.store(false, SeqCst);
         })
     }
 
@@ -226,6 +232,7 @@ impl Signals {
 
     /// Passes a signal on. If the program does not take an urgent one in time, the default applies.
     fn arrived(self: &Arc<Self>, signal: i32) {
+        self.had_ctrl_c.fetch_or(signal == SIGINT, SeqCst);
         if signal == SIGTERM && self.is_stopped() {
             return self.heed_stop();
         }
@@ -322,7 +329,16 @@ impl Signals {
     /// Waits until the program can see the signals that were sent to this process. They pass
     /// through another thread, so the death of a child could overtake the Ctrl-C that has caused
     /// it.
-    pub(crate) fn catch_up(&self) {
+    pub(crate) fn catch_up(&self, child: i32) {
+        // Another thread may have taken the signal from the kernel, and not have run since. Nothing
+        // shows that, so the child's fate must serve as the hint.
+        if platform::children::has_died_of_ctrl_c(child) {
+            let deadline = Instant::now() + HANDLER_TIMEOUT;
+            while !self.had_ctrl_c.load(SeqCst) && Instant::now() < deadline {
+                thread::sleep(HANDLER_TIMEOUT / 100);
+            }
+        }
+
         while self.watcher.get().is_some() && host::is_underway() && !self.is_asked_to_end() {
             thread::yield_now();
         }

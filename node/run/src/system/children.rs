@@ -172,8 +172,8 @@ impl Call<'_> {
                 _ => *child == wanted,
             }));
             let ready = first_to_reap(&candidates, includes_stopped)?;
-            if ready.is_some() {
-                signals.catch_up();
+            if let Some(child) = ready {
+                signals.catch_up(child);
             }
 
             // A handler that waits for all children would miss one that this call has taken.

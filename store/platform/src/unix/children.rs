@@ -64,6 +64,14 @@ pub fn can_reap(child: i32, includes_stopped: bool) -> Result<bool> {
     Ok(process::waitid(WaitId::Pid(child), options)?.is_some())
 }
 
+/// Returns `true` if `SIGINT` has killed a child that is not reaped yet.
+pub fn has_died_of_ctrl_c(child: i32) -> bool {
+    let Some(child) = process::Pid::from_raw(child) else { return false };
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    let status = process::waitid(WaitId::Pid(child), options);
+    matches!(status, Ok(Some(status)) if status.terminating_signal() == Some(libc::SIGINT))
+}
+
 /// Returns a child that has ended or, if wanted, stopped, with its status. Does not wait.
 pub fn reap(wanted: i32, includes_stopped: bool) -> Result<Option<(i32, i32)>> {
     let mut flags = WaitPidFlag::WNOHANG;

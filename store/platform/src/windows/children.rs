@@ -14,6 +14,10 @@ pub fn can_reap(_: i32, _: bool) -> Result<bool> {
     Err(Errno::CHILD)
 }
 
+pub fn has_died_of_ctrl_c(_: i32) -> bool {
+    false
+}
+
 pub fn reap(_: i32, _: bool) -> Result<Option<(i32, i32)>> {
     Err(Errno::CHILD)
 }
