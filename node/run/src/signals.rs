@@ -47,7 +47,7 @@ pub(crate) const STOPPING: [i32; 2] = [19, 20];
 /// The time in which a program must receive an urgent signal.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum time that a process waits for the Ctrl-C of which its child has died.
+/// Maximum time that a process waits for its own Ctrl-C, after one has killed its child.
 const HANDLER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The dispositions of a signal.
