@@ -462,11 +462,11 @@ impl Vfs {
     ) -> Result<Place, Errno> {
         check_path(path)?;
         let mut remaining: Vec<&[u8]> = path.split(|b| *b == b'/').rev().collect();
-        let mut record = vec![base];
+        let mut trail = vec![base];
         let mut followed = 0;
         let mut slash = false;
         while let Some(name) = remaining.pop() {
-            let directory = record[record.len() - 1];
+            let directory = trail[trail.len() - 1];
             if !self.is_directory(directory) {
                 return Err(Errno::Notdir);
             }
@@ -480,8 +480,8 @@ impl Vfs {
                     continue;
                 }
                 b".." => {
-                    record.pop();
-                    let Some(parent) = record.last() else { return Err(Errno::Notcapable) };
+                    trail.pop();
+                    let Some(parent) = trail.last() else { return Err(Errno::Notcapable) };
                     if last {
                         return Ok(Place::directory(*parent));
                     }
@@ -503,7 +503,7 @@ impl Vfs {
                     if base != ROOT {
                         return Err(Errno::Notcapable);
                     }
-                    record.truncate(1);
+                    trail.truncate(1);
                 }
                 remaining.extend(target.split(|b| *b == b'/').rev());
                 continue;
@@ -515,13 +515,13 @@ impl Vfs {
                     }
                     return Ok(Place { parent: directory, name: name.into(), node, slash });
                 }
-                Some(id) => record.push(id),
+                Some(id) => trail.push(id),
                 None => return Err(Errno::Noent),
             }
         }
         // The loop ends without returning only if the path is a symlink whose target consists
         // entirely of slashes.
-        Ok(Place::directory(record[record.len() - 1]))
+        Ok(Place::directory(trail[trail.len() - 1]))
     }
 
     /// Returns the node that `path` refers to.

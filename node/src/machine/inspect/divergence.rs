@@ -69,7 +69,7 @@ pub(super) struct Comparer<'c> {
 
 /// The state of one comparison.
 #[derive(Default)]
-struct InstallRecord {
+struct Trail {
     inputs: Vec<Name>,
     users: Vec<Name>,
     causes: Vec<Cause>,
@@ -78,7 +78,7 @@ struct InstallRecord {
     seen: BTreeSet<[String; 2]>,
 }
 
-impl InstallRecord {
+impl Trail {
     fn add(&mut self, step: &Name, change: Change) {
         self.causes.push(Cause {
             inputs: self.inputs.clone(),
@@ -101,10 +101,10 @@ impl Comparer<'_> {
         right: Build<'_>,
         name: &Name,
     ) -> Result<Vec<Cause>> {
-        let mut record = InstallRecord::default();
-        self.compare_steps(left, right, name, &mut record)?;
-        record.causes.sort_by_key(|cause| matches!(cause.change, Change::Recipe { .. }));
-        Ok(record.causes)
+        let mut trail = Trail::default();
+        self.compare_steps(left, right, name, &mut trail)?;
+        trail.causes.sort_by_key(|cause| matches!(cause.change, Change::Recipe { .. }));
+        Ok(trail.causes)
     }
 
     /// Returns `false` if the steps are unknown or equal, and so explain nothing.
@@ -113,9 +113,9 @@ impl Comparer<'_> {
         left: Build<'_>,
         right: Build<'_>,
         fallback: &Name,
-        record: &mut InstallRecord,
+        trail: &mut Trail,
     ) -> Result<bool> {
-        record.steps += 1;
+        trail.steps += 1;
         let name = &self.name(right)?.unwrap_or_else(|| fallback.clone());
         match (self.definition(left)?, self.definition(right)?) {
             (
@@ -124,18 +124,17 @@ impl Comparer<'_> {
             ) => {
                 let mut differs = false;
                 for input in BTreeSet::from_iter(left.keys().chain(right.keys())) {
-                    record.inputs.push(input.clone());
+                    trail.inputs.push(input.clone());
                     differs |=
-                        self.compare_inputs(left.get(input), right.get(input), name, record)?;
-                    record.inputs.pop();
+                        self.compare_inputs(left.get(input), right.get(input), name, trail)?;
+                    trail.inputs.pop();
                 }
                 let Some(difference) = recipe_text::compare(&left_recipe, &right_recipe) else {
                     return Ok(differs);
                 };
                 // One changed flag reaches the step of each object file.
-                if !record.is_full() && record.seen.insert(recipe_text::changed_lines(&difference))
-                {
-                    record.add(name, Change::Recipe { difference });
+                if !trail.is_full() && trail.seen.insert(recipe_text::changed_lines(&difference)) {
+                    trail.add(name, Change::Recipe { difference });
                 }
                 Ok(true)
             }
@@ -147,7 +146,7 @@ impl Comparer<'_> {
                     Some(locations) => locations.into(),
                     None => [left_hash.to_string(), right_hash.to_string()],
                 };
-                record.add(name, Change::Download { left, right });
+                trail.add(name, Change::Download { left, right });
                 Ok(true)
             }
             _ => Ok(false),
@@ -160,12 +159,12 @@ impl Comparer<'_> {
         left: Option<&Supplied<'_>>,
         right: Option<&Supplied<'_>>,
         step: &Name,
-        record: &mut InstallRecord,
+        trail: &mut Trail,
     ) -> Result<bool> {
         let (Some(left), Some(right)) = (left, right) else {
             let side = if left.is_some() { Side::Left } else { Side::Right };
-            if !record.is_full() {
-                record.add(step, Change::Only { side });
+            if !trail.is_full() {
+                trail.add(step, Change::Only { side });
             }
             return Ok(true);
         };
@@ -173,14 +172,14 @@ impl Comparer<'_> {
         if identities[0] == identities[1] {
             return Ok(false);
         }
-        if record.is_full() || !record.seen.insert(identities) {
+        if trail.is_full() || !trail.seen.insert(identities) {
             return Ok(true);
         }
-        let input = record.inputs.last().unwrap_or(step).clone();
+        let input = trail.inputs.last().unwrap_or(step).clone();
         if let (Some(left), Some(right)) = (left.producer, right.producer) {
-            record.users.push(step.clone());
-            let is_explained = self.compare_steps(left, right, &input, record)?;
-            record.users.pop();
+            trail.users.push(step.clone());
+            let is_explained = self.compare_steps(left, right, &input, trail)?;
+            trail.users.pop();
             if is_explained {
                 return Ok(true);
             }
@@ -190,7 +189,7 @@ impl Comparer<'_> {
         let source =
             sources.find(|source| source.hash == right_nar).map(|source| source.path.clone());
         let difference = self.compare_archives(left_nar, left.size, right_nar);
-        record.add(step, Change::Content { source, left: left_nar, right: right_nar, difference });
+        trail.add(step, Change::Content { source, left: left_nar, right: right_nar, difference });
         Ok(true)
     }
 
