@@ -22,7 +22,7 @@ import groups
 import members
 import mirrors
 import misreadings
-import results
+import names
 import statements
 import swarm
 from encoding import Rejected, id_text, parse_id, parse_key
@@ -93,7 +93,7 @@ READERS = {
     "home": mirrors.home,
     "excerpt": mirrors.excerpt,
     "pushed": mirrors.pushed,
-    "name": results.result,
+    "name": names.result,
     "roster": roster,
     "policy": lambda data: policy_case(json.loads(data)),
     "verdict": lambda data: verdict(json.loads(data)),

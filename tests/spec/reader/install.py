@@ -1,4 +1,4 @@
-"""Installs a package of a group by its name, from mirrors (SPEC §26.7). Written from SPEC.md alone.
+"""Installs a package of a group by its name, from mirrors (SPEC §27). Written from SPEC.md alone.
 
 Usage: python3 tests/spec/reader/install.py LINK NAME DIRECTORY
 
@@ -6,8 +6,8 @@ Unpacks the accepted output as DIRECTORY, which must not exist. Prints its hash,
 
 Needs only the standard library. Without the program `zstd`, it can use only uncompressed archives.
 
-It keeps nothing between runs. It refuses a link without mirrors, a changed rule, a succession, a revocation and an
-equivocation.
+It keeps nothing between runs, so each run is a new machine that knows only the link. It refuses a link without mirrors.
+It asks no questions, so it also refuses an earlier set that needs the user's consent (SPEC §24.7).
 """
 
 import os
@@ -22,18 +22,18 @@ from contextlib import contextmanager
 from http.client import HTTPException
 from itertools import count
 from pathlib import Path
-from typing import Any
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 import swarm
 from builds import Archive
 from encoding import Rejected, base32, from_base32, id_text, need
+from feeds import Copy, Item, file_name, tail, whole_feed
 from groups import DOCUMENT_BYTES_MAX, Version, adopted_id, version
 from mirrors import FEED_BYTES_MAX, items
-from policies import Roster
-from results import Client, Member, Reference, consecutive, file_name, matches, tail
-from statements import EVIDENCE_LINE, ZEROS, Statement
+from pages import Reference, matches
+from results import Client
+from statements import EVIDENCE_LINE
 
 TIMEOUT_SECONDS = 30
 HEADS_BYTES_MAX = 16 << 20
@@ -143,7 +143,7 @@ class Mirrors:
             found = self.versions(chain[-1].number + 1, document, now)
         return chain
 
-    def heads(self) -> list[list[Any]]:
+    def heads(self) -> list[Item]:
         found = []
         for mirror in self.urls:
             with asking(mirror):
@@ -162,49 +162,34 @@ class Mirrors:
             file += segment.removeprefix(EVIDENCE_LINE)
         return bytes(file)
 
-    def member(self, key: bytes, proofs: list[list[Any]]) -> Member:
-        """Gets the longest tail of a feed, or the whole feed if no tail reaches the announced end."""
-        proofs = [item for item in proofs if signer(item) == key]
-        length = max(map(proven_length, proofs), default=0)
-        copies: list[list[Statement]] = [[]]
+    def tails(self, key: bytes) -> list[Copy]:
+        found = []
         for mirror in self.urls:
             with asking(mirror):
                 if file := self.get(mirror, f"tails/{file_name(key)}", FEED_BYTES_MAX):
-                    copies.append(tail(file, key))
-        for mirror in self.urls if max(map(end, copies)) < max(length, 1) else []:
+                    found.append(tail(file, key))
+        return found
+
+    def feeds(self, key: bytes, length: int) -> list[tuple[Copy, list[Item]]]:
+        found = []
+        for mirror in self.urls:
             with asking(mirror):
                 file = self.segments(mirror, key, length) or self.get(mirror, f"feeds/{file_name(key)}", FEED_BYTES_MAX)
-                proofs += [item for item in items(file or EVIDENCE_LINE) if item[0] != "statement"]
-                feed = consecutive(file or EVIDENCE_LINE, key)
-                need(not feed or feed[0].prev == ZEROS, "a feed without its first entry")
-                copies.append(feed)
-        proofs = [item for item in proofs if signer(item) == key]
-        is_void = any(item[0] in ("revocation", "equivocation") for item in proofs)
-        need(not is_void, f"{file_name(key)} is revoked or has equivocated, which is not implemented")
-        announced = [Statement(item[1]) for item in proofs if item[0] == "statement"]
-        ids: dict[int, bytes] = {}
-        for entry in (entry for copy in (*copies, announced) for entry in copy):
-            for seq, entry_id in ((entry.seq - 1, entry.prev), (entry.seq, entry.id)):
-                need(ids.setdefault(seq, entry_id) == entry_id, f"{file_name(key)} has equivocated")
-        longest = max(copies, key=end)
-        need(end(longest) >= length, f"no mirror has the last entries of {file_name(key)}")
-        return Member(key, longest, [item for item in proofs if item[0] == "head"])
+                if file:
+                    found.append(whole_feed(file, key))
+        return found
 
 
-def end(entries: list[Statement]) -> int:
-    return int(entries[-1].seq) + 1 if entries else 0
-
-
-def signer(item: list[Any]) -> bytes | None:
-    if item[0] in ("statement", "equivocation"):
-        return bytes(Statement(item[1]).attester)
-    return item[1] if item[0] in ("head", "revocation") else None
-
-
-def proven_length(item: list[Any]) -> int:
-    if item[0] == "statement":
-        return end([Statement(item[1])])
-    return item[2] if item[0] == "head" else 0
+def check_skipped_sets(client: Client) -> None:
+    """Tells the user of each set that is passed over, and refuses if that needs consent (SPEC §24.7, §24.8)."""
+    history = client.history
+    for skipped in client.skipped:
+        if skipped["nar"] in history.withdrawn():
+            reason = "is withdrawn"
+        else:
+            reason = f"lacks the acknowledgements of {', '.join(history.unconfirming(skipped))}"
+        need(not history.needs_consent(skipped), f"the set {skipped['nar']} {reason}, and an earlier one needs consent")
+        print(f"warning: the set {skipped['nar']} {reason}, so an earlier one is used", file=sys.stderr)
 
 
 def unpack_node(archive: Archive, path: Path) -> None:
@@ -240,9 +225,11 @@ def install(link: str, name: str, directory: Path) -> None:
     mirrors = Mirrors([source for source in sources if not source.startswith("peer:")], secret)
     need(mirrors.urls, "the link has only nodes, which are not implemented")
     chain = mirrors.chain(int(number), chosen, now)
-    proofs = mirrors.heads()
-    members = {who: mirrors.member(key, proofs) for who, key in Roster(chain[-1].terms["roster"]).keys.items()}
-    accepted = Client(chain, members, mirrors.archive, now).accept(name)
+    client = Client(chain, mirrors, now)
+    for who in client.stale():
+        print(f"warning: the member `{who}` is stale", file=sys.stderr)
+    accepted = client.accept(name)
+    check_skipped_sets(client)
     archive = Archive(mirrors.archive(accepted.archive))
     archive.at = 0
     archive.expect(b"nix-archive-1")

@@ -14,9 +14,10 @@ from typing import Any
 import curve
 import groups
 from encoding import base32, encode, id_text, key_text, parse_id
+from feeds import file_name
 from hashes import blake3, derive
 from make_mirror_vectors import CLAIM, FIRST, VECTORS, Files, Item, acknowledgement, feed, file, forged, signed, write
-from results import Json, file_name
+from pages import Json
 from statements import EVIDENCE_LINE
 
 SECRETS = {who: bytes([byte]) * 32 for byte, who in enumerate("abc", start=2)}
@@ -276,10 +277,9 @@ def offers() -> None:
     case("ok_offer_not_built", offer={"package": True})
     case("ok_offer_with_facts_for_people", offer=OFFER | {"about": {"license": "MIT"}}, other_offers={".": {}})
     alias = {"package": True, "sameAs": "tool"}
-    case("ok_alias", wanted="t", other_offers={"t": alias | {"version": "2.0"}})
-    case("alias_of_alias", wanted="u", other_offers={"t": alias, "u": alias | {"sameAs": "t"}})
-    case("alias_without_target", offer=OFFER | {"sameAs": "t"})
-    case("access_of_alias", wanted="t", other_offers={"t": alias | {"access": [EDITOR]}}, package={"access": [EDITOR]})
+    case("alias", wanted="t", other_offers={"t": alias})
+    case("alias_with_own_entry", offer=OFFER | {"sameAs": "t"}, other_offers={"t": OFFER})
+    case("ok_alias_with_own_offer", wanted="t", listed="t", offer={"package": True}, other_offers={"tool": OFFER})
     case("ok_next_set_waits", next_set_from=1)
     case("ok_next_set_has_come", Member(package_set=NEXT_SET), next_set_from=0)
     case("entry_for_earlier_set", next_set_from=0)

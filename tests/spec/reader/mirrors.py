@@ -56,17 +56,23 @@ def covers(feed: list[Statement], file: bytes) -> bool:
     return proven <= {ZEROS, *(entry.id for entry in feed)}
 
 
-def acknowledgements(feed: list[Statement], group: Version) -> Iterator[tuple[int, bytes]]:
-    retracted = {seq for entry in feed if entry.body[0] == "retract" for seq in range(entry.body[1], entry.body[2] + 1)}
-    for entry in feed:
-        if entry.body[:2] != ["release", "group-" + base32(group.first or group.id)[:16]]:
-            continue
-        if entry.seq in retracted and misread("retracted acknowledgements"):
-            continue
-        number, description = entry.body[2:4]
+def named_version(body: list[Any], prefix: str, group: Version) -> tuple[int, bytes] | None:
+    """Returns the number and the id in an acknowledgement (`group`) or an approval (`agree`)."""
+    if body[:2] == ["release", f"{prefix}-{base32(group.first or group.id)[:16]}"]:
+        number, description = body[2:4]
         if re.fullmatch("[0-9]+", number) and int(number) < 2**64:
             with suppress(Rejected):
-                yield int(number), parse_id(description, "grp")
+                return int(number), parse_id(description, "grp")
+    return None
+
+
+def acknowledgements(feed: list[Statement], group: Version) -> Iterator[tuple[int, bytes]]:
+    ranges = [entry.body[1:] for entry in feed if entry.body[0] == "retract"]
+    for entry in feed:
+        is_retracted = any(first <= entry.seq <= last for first, last in ranges)
+        named = named_version(entry.body, "group", group)
+        if named and not (is_retracted and misread("retracted acknowledgements")):
+            yield named
 
 
 def is_stale(feed: list[Statement], chain: list[Version]) -> bool:

@@ -163,7 +163,7 @@ def times(case, keys, key):
     if heads := [head[1:] for head in case.get("heads", []) if parse_key(head[0]) == key]:
         length, time, entry = max(heads)
         matches = (length, entry) == (last["seq"] + 1, "known") or misread("heads of other entries")
-        found += [time] if matches and "succeed" not in last else []
+        found += [time] if matches and not keys.successions[key] else []
     return [time for time in found if time - case["now"] <= limit("times in the future", 3600)]
 
 
@@ -187,6 +187,14 @@ def meets_agreed_rule(case, keys, votes, outputs, is_fresh):
         return support[voter].platform[("engine", "arch", "os").index(attribute)]
 
     return met(terms.rule, support.keys(), value_of)
+
+
+def has_agreed_dissent(case, keys, outputs):
+    """Returns whether a member of the last agreed version holds back some outputs (SPEC §24.6)."""
+    policy = policy_case(case["agreed"] | {"now": case["now"]})
+    votes = claims(case, keys, Voters(policy.roster, parse_key(case["self"]), keys, case["now"]).owner)
+    holds = policy.for_package(case["package"]).dissent == "hold"
+    return holds and any(vote.outputs != outputs for vote in votes.values())
 
 
 def verdict(case):
@@ -231,6 +239,8 @@ def verdict(case):
     if sum(met(terms.rule, support, value_of) for support in sides.values()) > 1:
         return ["disputed"]
     if len(winners) == 1 and (len(sides) == 1 or terms.dissent != "hold"):
+        if "agreed" in case and has_agreed_dissent(case, keys, winners[0]):
+            return ["disputed"]
         if "agreed" in case and not meets_agreed_rule(case, keys, votes, winners[0], is_fresh):
             return ["pending"]
         return ["accepted", *(f"{name} {nar} {size}" for name, nar, size in winners[0])]
