@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use ::node::machine::{BuildOptions, Call, purpose::Purpose};
+use ::node::machine::{BuildOptions, Call, purpose::Purpose, votes::marks};
 use clap::{
     CommandFactory as _, FromArgMatches as _,
     error::{ContextKind, ContextValue, ErrorKind},
@@ -215,7 +215,17 @@ impl Cli {
                 context.with_call(call).with_hints(hints.clone(), KeptOptions::new(matches));
             check_layout(&self.command, &context)?;
             let _node = keeps_node(&self.command).then(|| context.machine.keep_node());
-            dispatch(self.command, &context)
+            let installs = matches!(self.command, Command::Install(_) | Command::Upgrade(_));
+            let imports = matches!(self.command, Command::Attest(_));
+            let result = dispatch(self.command, &context);
+
+            // Launchers and the shell's hook learn of the command's news only through the marks.
+            if installs {
+                marks::update_and_warn(&context.call());
+            } else if imports || context.call().has_refreshed() {
+                marks::update(&context.call());
+            }
+            result
         });
         match result {
             Ok(code) => code,

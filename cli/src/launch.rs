@@ -15,6 +15,7 @@ use platform::paths::Real as _;
 
 use node::{
     access::Access,
+    fault_marks,
     profile::{LAUNCH, LaunchError, Profile},
     run::{
         Event, RunError,
@@ -22,7 +23,7 @@ use node::{
     },
     tools::Tools,
 };
-use protocol::name::Name;
+use protocol::{name::Name, plain::escape_line};
 use report::{
     exit::{CliError, Code},
     output::{self, Colour},
@@ -94,6 +95,14 @@ fn run(
     let (ref name, mut program) = profile.command(generation, name)?;
     if profile.refuses(&program) {
         return Err(report::packages::refusal(name.as_str()));
+    }
+    // A script's output must not change, and nobody would read the warning there.
+    if io::stderr().is_terminal()
+        && let Some(fault) =
+            fault_marks::take_untold(context.machine.home(), name.as_str(), &program)
+    {
+        context
+            .tell(&escape_line(&format!("assize: warning: {}", report::packages::warning(&fault))));
     }
     program.access.extend(profile.allowed(name, &program)?);
     program.access.extend(declared_access(&profile, generation, name)?);

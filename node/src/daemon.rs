@@ -8,6 +8,7 @@
 //! * `statements.rs` signs acknowledgements and heads.
 //! * `building.rs` builds the group's packages, if the machine is a member.
 //! * `reporting.rs` signs a member's results, and checks those of the others.
+//! * `reviewing.rs` examines each new set, if the machine is a member.
 //! * `seeding.rs` downloads the accepted archives, and evicts old ones.
 //! * `disputes.rs` notices disagreements.
 
@@ -16,6 +17,7 @@ mod disputes;
 mod following;
 mod reporting;
 mod retry;
+mod reviewing;
 mod roles;
 mod seeding;
 mod statements;
@@ -35,6 +37,7 @@ pub use self::{
     disputes::DisputeMonitor,
     following::Follower,
     reporting::{ReportTask, Reported},
+    reviewing::SetReviewer,
     roles::{FREE_BYTES_MIN, Roles},
     seeding::{Seeded, Seeder, owed_archives},
     statements::sign_due_statements,

@@ -42,6 +42,9 @@ pub(crate) struct InstallRecord {
     /// The members' entries, if the installation has relied on those instead of the votes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) basis: Option<Basis>,
+    /// The group's set, if the installation has evaluated one. Version 0.6.0 has not saved it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    set: Option<NarHash>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +71,7 @@ pub struct Fault {
     pub pinned_attribute: Option<String>,
     pub kind: FaultKind,
     pub action: ActionId,
-    /// The builders that have got other outputs in that step.
+    /// The builders that have got other outputs in that step, or whose build of it has failed.
     pub dissenters: Vec<Name>,
 }
 
@@ -82,6 +85,10 @@ pub enum FaultKind {
     Overruled,
     /// Builders disagree.
     Disputed,
+    /// A builder has signed that the step fails.
+    Failed,
+    /// The admins have withdrawn the program's set.
+    Withdrawn,
     /// The votes that are left do not satisfy the policy.
     Unaccepted,
 }
@@ -115,7 +122,14 @@ impl Step {
 
 impl InstallRecord {
     pub(crate) fn new(steps: Vec<Step>) -> Self {
-        Self { version: FORMAT.version, steps, is_local: false, is_detached: false, basis: None }
+        Self {
+            version: FORMAT.version,
+            steps,
+            is_local: false,
+            is_detached: false,
+            basis: None,
+            set: None,
+        }
     }
 
     pub(crate) fn from_results(details: &Details, basis: Basis) -> Self {
@@ -146,6 +160,16 @@ impl InstallRecord {
     #[must_use]
     pub(crate) fn detached(self, is_detached: bool) -> Self {
         Self { is_detached, ..self }
+    }
+
+    #[must_use]
+    pub(crate) fn with_set(self, set: Option<NarHash>) -> Self {
+        Self { set, ..self }
+    }
+
+    /// Returns the group's set from which the program comes, if that is known.
+    pub(crate) fn set(&self) -> Option<NarHash> {
+        self.basis.as_ref().map(|basis| basis.set).or(self.set)
     }
 
     /// A damaged file counts as missing.

@@ -25,6 +25,8 @@ pub enum Blocker {
     Votes { step: String, verdict: Box<Verdict> },
     /// These members, who are a quorum, have signed that a step fails.
     Failure(Vec<Name>),
+    /// Too few members have acknowledged the package's set (SPEC §24.8).
+    Acknowledgements,
     /// The package cannot be evaluated.
     Evaluation(String),
 }
@@ -46,9 +48,12 @@ pub(crate) enum Decision {
 }
 
 impl Lag {
-    /// Returns `true` if a local build of the current version would fail too.
+    /// Returns `true` if a local build of the current version would fail too, or is not allowed.
     pub fn is_broken(&self) -> bool {
-        matches!(self.blocker, Blocker::Failure(_) | Blocker::Evaluation(_))
+        matches!(
+            self.blocker,
+            Blocker::Failure(_) | Blocker::Evaluation(_) | Blocker::Acknowledgements
+        )
     }
 }
 

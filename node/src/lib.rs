@@ -21,6 +21,8 @@ pub mod config;
 pub mod daemon;
 pub mod evidence;
 #[doc(hidden)]
+pub mod fault_marks;
+#[doc(hidden)]
 pub mod install_records;
 #[doc(hidden)]
 pub mod lag;

@@ -3,6 +3,7 @@
 //! * `agenda.rs` orders the packages that lack the member's vote, and `builds.rs` builds them.
 //! * `reports.rs` signs the member's results, and checks those of the others.
 //! * `statements.rs` finds the acknowledgements and approvals that are due.
+//! * `set_review.rs` examines the sets that the member acknowledges.
 //! * `pushing.rs` writes all that to a mirror.
 //! * `inventory.rs` lists the group's archives, and `upkeep.rs` plans which ones the store keeps.
 
@@ -13,6 +14,7 @@ mod disk_space;
 pub(crate) mod inventory;
 pub mod pushing;
 pub mod reports;
+pub mod set_review;
 pub(crate) mod statements;
 mod tables;
 pub(crate) mod upkeep;

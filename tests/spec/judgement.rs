@@ -226,13 +226,16 @@ fn check_verdict(case: &Value) -> String {
         voters = voters.with_checked_proofs(known);
     }
     let signers = list_field(case, "signers").map(|key| find_key(key.as_str().unwrap()).0);
-    let voters = voters.with_own_signers(signers.collect());
+    let mut voters = voters.with_own_signers(signers.collect());
     let policy = match case.get("agreed") {
         None => policy,
         Some(agreed) => {
             let case_then = json!({ "roster": agreed["roster"], "policy": agreed["policy"], "now": case["now"] });
             let (members, rule) = compile_policy(&case_then).unwrap();
-            policy.with_agreed(rule, &self::voters(case, &members, &statements), &voters)
+            let earlier = self::voters(case, &members, &statements);
+            let policy = policy.with_agreed(rule, &earlier, &voters);
+            voters = voters.with_agreed(earlier);
+            policy
         }
     };
     let records: Vec<_> = statements.iter().filter_map(ActionClaim::from_statement).collect();

@@ -237,7 +237,8 @@ impl Dispute {
 /// Groups all claims about one action by result, and determines the severity of each disagreement.
 /// This machine's own execution counts as a claim. All `statements` must be about the same action.
 ///
-/// Invalid statements are listed, but do not count as disagreement.
+/// Invalid statements are listed. They count as disagreement only if a voter has voided them by an
+/// equivocation or a revocation, because a liar could otherwise erase a lie.
 pub fn examine<'s>(
     statements: impl IntoIterator<Item = &'s Signed>,
     voters: &Voters,
@@ -259,7 +260,7 @@ pub fn examine<'s>(
             }
         };
         let claimant = Claimant {
-            voter: voters.name_of(&claim.attester).cloned(),
+            voter: voters.dissenter(&claim.attester).cloned(),
             key: Some(claim.attester),
             seq: Some(claim.seq),
             time: Some(statement.time),
@@ -285,14 +286,26 @@ pub fn examine<'s>(
         };
         claims.push((claimant, ActionResult::Built(own.outputs.clone())));
     }
-    let severities = severities(&claims);
+    let severities = severities(&claims, statuses);
     let last = claims.iter().filter_map(|(claimant, _)| claimant.time).max().unwrap_or_default();
     let side = |(result, claimants)| Side { result, claimants };
     Dispute { severities, sides: sides(claims).into_iter().map(side).collect(), last }
 }
 
-fn severities(claims: &[(Claimant, ActionResult)]) -> BTreeSet<Severity> {
-    let counts = |(claimant, _): &&(Claimant, ActionResult)| claimant.invalidated_by.is_none();
+fn can_disagree(claimant: &Claimant, statuses: &KeyStatuses) -> bool {
+    match claimant.invalidated_by {
+        None => true,
+        Some(Invalidation::Retracted { .. } | Invalidation::Ended { .. }) => false,
+        Some(_) => {
+            let status = claimant.key.and_then(|key| statuses.get(&key));
+            let retraction = status.zip(claimant.seq).and_then(|(key, seq)| key.retraction(seq));
+            claimant.voter.is_some() && retraction.is_none()
+        }
+    }
+}
+
+fn severities(claims: &[(Claimant, ActionResult)], statuses: &KeyStatuses) -> BTreeSet<Severity> {
+    let counts = |(claimant, _): &&(Claimant, ActionResult)| can_disagree(claimant, statuses);
     let (known, unknown): (Vec<_>, Vec<_>) =
         claims.iter().filter(counts).partition(|(claimant, _)| claimant.voter.is_some());
     let outputs_of = |group: &[&(Claimant, ActionResult)]| -> BTreeSet<ActionResult> {

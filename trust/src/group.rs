@@ -13,9 +13,15 @@ mod branches;
 pub mod catalogue;
 mod chain;
 mod document;
-mod statements;
+mod quorum;
+#[doc(hidden)]
+pub mod sets;
+#[doc(hidden)]
+pub mod statements;
 #[doc(hidden)]
 pub mod terms;
+#[doc(hidden)]
+pub mod withdrawals;
 
 use protocol::{format::Newer, key::AttesterKey, name::Name};
 

@@ -111,6 +111,12 @@ impl KeyStatus {
         })
     }
 
+    /// Returns `true` if an entry counts, or would count without its retraction.
+    #[doc(hidden)]
+    pub fn is_authentic(&self, seq: u64) -> bool {
+        self.key_invalidation().is_none() && self.entry_invalidation(seq).is_none()
+    }
+
     /// Returns the sequence number of the first retraction of an entry, whether or not that
     /// retraction counts.
     pub fn retraction(&self, seq: u64) -> Option<u64> {
@@ -147,7 +153,8 @@ impl KeyStatus {
         if self.proofs.revoked_since.is_some() || self.proofs.has_equivocated {
             return None;
         }
-        let signed = self.proofs.head.filter(|signed| signed.matches(head) && !head.has_ended());
+        let has_ended = head.has_ended() || self.succession.is_some();
+        let signed = self.proofs.head.filter(|signed| signed.matches(head) && !has_ended);
         let times = head.time().into_iter().chain(signed.map(|signed| signed.time()));
         // A timestamp in the future would make a stale copy look fresh.
         times.filter(|time| time.saturating_sub(now) <= CLOCK_SKEW_MAX.as_secs()).max()

@@ -11,6 +11,7 @@
 //! A voter may have several keys, because a key and its successors are one voter. Two names in the
 //! roster are also one voter if they have the same current key.
 
+mod agreed;
 mod check;
 
 use std::{
@@ -240,6 +241,8 @@ pub struct Claims {
     pub unknown_keys: usize,
     /// The time at which each voter's feed was last known to be complete.
     pub(crate) as_of: Arc<BTreeMap<Name, u64>>,
+    /// The same claims under a group's agreed roster, while that is not the current one.
+    pub(crate) agreed: Option<Box<Self>>,
 }
 
 /// A vote without its details, for fast counting.
@@ -291,6 +294,8 @@ pub struct Voters {
     as_of: Arc<BTreeMap<Name, u64>>,
     /// The keys of other voters that sign this machine's executions, such as that of a CI job.
     own_signers: BTreeSet<AttesterKey>,
+    /// The voters of a group's agreed roster, while that is not the current one.
+    agreed: Option<Arc<Self>>,
 }
 
 /// The voter that a key belongs to.
@@ -384,6 +389,7 @@ impl Voters {
             checked_proofs: CheckedProofs::default(),
             as_of: Arc::default(),
             own_signers: BTreeSet::new(),
+            agreed: None,
         }
     }
 
@@ -473,6 +479,21 @@ impl Voters {
         claims: impl IntoIterator<Item = &'r ActionClaim>,
         own: Option<&'r Execution>,
     ) -> Claims {
+        let Some(agreed) = &self.agreed else { return self.count(action, outputs, claims, own) };
+
+        let claims = Vec::from_iter(claims);
+        let earlier = agreed.count(action, outputs, claims.iter().copied(), own);
+        Claims { agreed: Some(earlier.into()), ..self.count(action, outputs, claims, own) }
+    }
+
+    /// Like [`Voters::claims`], for this roster alone.
+    fn count<'r>(
+        &self,
+        action: &ActionId,
+        outputs: Option<&BTreeSet<Name>>,
+        claims: impl IntoIterator<Item = &'r ActionClaim>,
+        own: Option<&'r Execution>,
+    ) -> Claims {
         let mut unknown_keys = BTreeSet::new();
         let mut voters: BTreeMap<usize, VoterClaims<'_>> = BTreeMap::new();
         for claim in claims.into_iter().filter(|record| record.action == *action) {
@@ -539,6 +560,15 @@ impl Voters {
         Some(Ineligible::SameAs { other })
     }
 
+    /// Returns the reason why the roster lets no statement of a key count.
+    fn exclusion<'v>(&'v self, owner: &'v Owner) -> Option<&'v Ineligible> {
+        let listed = self.ineligible.get(&owner.name);
+        owner
+            .ineligible
+            .as_ref()
+            .or(listed.filter(|reason| matches!(reason, Ineligible::Expired { .. })))
+    }
+
     /// Returns the outputs and the vote of a claim, or the reason why the claim does not count.
     fn check_claim<'r>(
         &self,
@@ -547,11 +577,8 @@ impl Voters {
         names: Option<&BTreeSet<Name>>,
         own: Option<&Execution>,
     ) -> Result<(&'r Outputs, VoteRef<'r>), ExclusionReason> {
-        if let Some(reason) = &owner.ineligible {
+        if let Some(reason) = self.exclusion(owner) {
             return Err(ExclusionReason::Ineligible(reason.clone()));
-        }
-        if let Some(expired @ Ineligible::Expired { .. }) = self.ineligible.get(&owner.name) {
-            return Err(ExclusionReason::Ineligible(expired.clone()));
         }
         if let Some(against) = owner.status.invalidation(claim.seq) {
             return Err(ExclusionReason::Invalidated(against));
@@ -598,7 +625,17 @@ impl Claims {
         };
         let compact_votes = votes.iter().map(compact).collect();
         let votes = votes.into_iter().map(|(_, vote)| vote).collect();
-        Self { voter_index, compact_votes, votes, sides, excluded, ineligible, unknown_keys, as_of }
+        Self {
+            voter_index,
+            compact_votes,
+            votes,
+            sides,
+            excluded,
+            ineligible,
+            unknown_keys,
+            as_of,
+            agreed: None,
+        }
     }
 
     /// Returns all votes, sorted by voter name.
@@ -607,6 +644,17 @@ impl Claims {
             .iter()
             .zip(&self.votes)
             .map(|(compact, vote)| (self.voter_index.name(compact.position), vote))
+    }
+
+    /// Returns the voters that have signed a failure, and have no vote.
+    #[doc(hidden)]
+    pub fn failed(&self) -> BTreeSet<&Name> {
+        let failures = self
+            .excluded
+            .iter()
+            .filter(|claim| matches!(claim.reason, ExclusionReason::Failed { .. }));
+        let own = failures.map(|claim| &claim.voter).filter(|voter| self.vote(voter).is_none());
+        own.chain(self.agreed.iter().flat_map(|agreed| agreed.failed())).collect()
     }
 
     /// Returns a voter's vote.
@@ -634,14 +682,15 @@ impl Claims {
             (None, _) => {}
         }
         let (voter_index, votes) = (self.voter_index.clone(), votes.into_iter().collect());
-        Self::new(
+        let changed = Self::new(
             voter_index,
             votes,
             self.excluded.clone(),
             self.ineligible.clone(),
             self.unknown_keys,
             self.as_of.clone(),
-        )
+        );
+        Self { agreed: self.agreed.clone(), ..changed }
     }
 
     /// Returns the details of a vote, by its index in [`Claims::compact_votes`].

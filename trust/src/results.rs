@@ -8,6 +8,7 @@
 //! A user who compares the members' entries for one name thus needs no set, no evaluation and no old
 //! vote. `verdict.rs` decides whether the entries suffice. If not, the user resolves the whole graph.
 
+pub mod known;
 pub mod lookup;
 pub mod page;
 pub mod table;
@@ -33,7 +34,7 @@ use crate::{
 };
 
 /// The name of the releases that sign a report.
-const STATEMENT: &str = "assize-results";
+pub(crate) const STATEMENT: &str = "assize-results";
 
 /// The format of a report, which is the version of its release.
 const FORMAT: &str = "1";
@@ -50,7 +51,7 @@ pub struct Report {
     pub keys: Vec<AttesterKey>,
     /// The first page of the table for each set.
     pub tables: BTreeMap<NarHash, Output>,
-    /// The actions for which the member knows of different votes, or `None` if there are too many.
+    /// The actions for which the member knows of different results, or `None` if there are too many.
     pub disputed: Option<BTreeSet<ActionId>>,
     /// The keys whose tables have an entry that their votes do not bear out.
     pub accused: BTreeSet<AttesterKey>,
@@ -134,7 +135,12 @@ impl From<&Unverified> for Encoded {
 impl Encoded {
     /// Returns the statement, if its signature is valid.
     pub fn verify(&self) -> Option<Signed> {
-        Unverified::from_bytes(&BASE32.decode(self.0.as_bytes()).ok()?).ok()?.verify().ok()
+        self.decode()?.verify().ok()
+    }
+
+    /// Returns the statement, unless it is malformed.
+    pub fn decode(&self) -> Option<Unverified> {
+        Unverified::from_bytes(&BASE32.decode(self.0.as_bytes()).ok()?).ok()
     }
 }
 
@@ -187,6 +193,7 @@ pub fn is_disputed<'s>(
 
     let sides = BTreeSet::from_iter(claims.votes().map(|(_, vote)| &vote.outputs));
     sides.len() > 1
+        || (!sides.is_empty() && !claims.failed().is_empty())
         || claims.excluded.iter().any(|claim| claim.reason == ExclusionReason::Contradiction)
 }
 

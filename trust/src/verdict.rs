@@ -10,6 +10,8 @@
 //! voter, so they need no signatures, clock or network. Equal claims produce equal verdicts on
 //! every machine.
 
+mod agreed;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -19,7 +21,7 @@ use protocol::{key::AttesterKey, name::Name, output::Outputs, statement::Platfor
 use serde::Serialize;
 
 use crate::{
-    ledger::{Claims, ExcludedClaim, Ineligible, ProofStatus},
+    ledger::{Claims, ExcludedClaim, ExclusionReason, Ineligible, ProofStatus},
     policy::{
         Agreement, Attribute, Dissent, PackagePolicy, Preset, ProofRule, Rule, RuleSource, Voter,
         VoterInfo, list,
@@ -169,6 +171,19 @@ pub enum VoterStatus {
     Ineligible(Ineligible),
 }
 
+#[doc(hidden)]
+impl Verdict {
+    /// Returns the voters that have signed a failure, and have no vote.
+    pub fn failed_voters(&self) -> BTreeSet<&Name> {
+        let Reasoning { sides, excluded, .. } = &self.reasoning;
+        let has_vote =
+            |name: &Name| sides.iter().flat_map(|side| &side.votes).any(|vote| vote.voter == *name);
+        let failures =
+            excluded.iter().filter(|claim| matches!(claim.reason, ExclusionReason::Failed { .. }));
+        failures.map(|claim| &claim.voter).filter(|voter| !has_vote(voter)).collect()
+    }
+}
+
 /// Decides whether the outputs of an action are accepted. `package_policy` is the part of the
 /// policy that applies to the package.
 ///
@@ -178,6 +193,9 @@ pub fn decide(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Outcome {
     let evaluation = Evaluation::new(claims, package_policy);
     let sides = evaluation.sides();
     let outcome = evaluation.outcome(&sides);
+    if agreed::dissent(claims, package_policy, &outcome) == Dissent::Hold {
+        return Outcome::Disputed;
+    }
     if evaluation.objection(&sides, &outcome).is_some() { Outcome::Pending } else { outcome }
 }
 
@@ -186,6 +204,9 @@ pub fn judge(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Verdict {
     let evaluation = Evaluation::new(claims, package_policy);
     let sides = evaluation.sides();
     let outcome = evaluation.outcome(&sides);
+    let agreed_dissent = agreed::dissent(claims, package_policy, &outcome);
+    let is_held = agreed_dissent == Dissent::Hold;
+    let outcome = if is_held { Outcome::Disputed } else { outcome };
     let objection = evaluation.objection(&sides, &outcome);
     let outcome = if objection.is_some() { Outcome::Pending } else { outcome };
     let accepted = matches!(outcome, Outcome::Accepted { .. });
@@ -203,13 +224,18 @@ pub fn judge(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Verdict {
         missing.retain(|voter| deciding.votes[voter.position()] != VoteState::Expired);
     }
 
+    let has_alarm = agreed_dissent == Dissent::Alarm
+        || (sides.len() > 1 && package_policy.dissent() == Dissent::Alarm);
+    let mut described = evaluation.describe_sides(&sides);
+    agreed::add_removed_dissents(claims, &mut described);
+
     let reasoning = Reasoning {
         source: package_policy.source(),
         preset: package_policy.preset(),
-        dissent: package_policy.dissent(),
+        dissent: if is_held { Dissent::Hold } else { package_policy.dissent() },
         execution_proof: package_policy.execution_proof(),
-        alarm: accepted && sides.len() > 1 && package_policy.dissent() == Dissent::Alarm,
-        sides: evaluation.describe_sides(&sides),
+        alarm: accepted && has_alarm,
+        sides: described,
         rule,
         missing: missing.into_iter().map(|voter| voter.name().clone()).collect(),
         excluded: claims.excluded.clone(),

@@ -1,13 +1,19 @@
 //! Tells admins, members and users who decides in their group, and who could change that.
 
-use node::machine::Standing;
+use node::{
+    machine::{Call, Standing},
+    sync::{HeldSet, MissingApprovals, Outstanding},
+};
 use protocol::plain::escape_line;
 use trust::{
     group::Document,
     policy::{Policy, Rule},
 };
 
-use crate::output::count;
+use crate::{
+    exit::CliError,
+    output::{count, list},
+};
 
 /// The way to agree to a change.
 pub const REVIEW: &str = "run `assize join` to review the change, and to agree to it";
@@ -41,6 +47,42 @@ pub fn warning(Standing { document, trust, .. }: &Standing) -> Option<String> {
 
     let is_agreed_member = trust.own().is_some_and(|own| agreed.member(&[*own]).is_some());
     if is_agreed_member { Some(request(document)) } else { None }
+}
+
+/// Something that the group's users wait for.
+pub struct Awaited {
+    pub subject: &'static str,
+    pub fact: String,
+    pub remedy: &'static str,
+}
+
+/// Says whose acknowledgements of a set are missing.
+pub(crate) fn unacknowledged(HeldSet { set, missing }: &HeldSet) -> String {
+    let fact = format!("too few members have acknowledged the new set {}", set.nar);
+    if missing.is_empty() { fact } else { format!("{fact} (missing: {})", list(missing)) }
+}
+
+/// Returns the approvals and the acknowledgements that users lack, if this machine is a member's or
+/// an admin's. Other users get a warning when they refresh the group.
+pub fn awaited(call: &Call, Standing { trust, .. }: &Standing) -> Result<Vec<Awaited>, CliError> {
+    let Some(Outstanding { approvals, set }) = call.outstanding(trust)? else {
+        return Ok(Vec::new());
+    };
+
+    let approvals = approvals.map(|MissingApprovals { agreed, members }| Awaited {
+        subject: "approvals",
+        fact: format!(
+            "earlier users keep the rule of version {agreed}, because too few of its members have approved the change (missing: {})",
+            list(members)
+        ),
+        remedy: "ask them to run `assize join`, and to publish that",
+    });
+    let set = set.map(|held| Awaited {
+        subject: "acknowledgements",
+        fact: format!("users keep the earlier package set, because {}", unacknowledged(&held)),
+        remedy: "ask them to run `assize node start`, or `assize group build` with a push",
+    });
+    Ok(approvals.into_iter().chain(set).collect())
 }
 
 /// Tells an admin what a change of the members or the policy needs.

@@ -15,6 +15,7 @@ use node::{
     control::NodeClient,
     daemon::FREE_BYTES_MIN,
     machine::{Call, notice::FalseEntry},
+    member::set_review::{self, SetAlert, SetFault},
 };
 use platform::files::free_space;
 use protocol::plain::escape_line;
@@ -22,7 +23,7 @@ use store::Store;
 
 pub use self::kinds::{Condition, Kind};
 use crate::{
-    exit::{CliError, signing_hint},
+    exit::{CliError, Code, signing_hint},
     file::DISK_FREE_MIN,
     output,
     statements::describe_invalidation,
@@ -34,7 +35,13 @@ const DISK_FULL_BYTES: u64 = 64 << 20;
 /// Returns the current conditions, with the outages first. Asks no peer.
 pub fn list(call: &Call, store: &Arc<Store>) -> Vec<Condition> {
     let call = call.unattended().within_store();
-    complete(&call, vec![key(&call, store), group::check(&call, store)])
+    let mut checks = vec![key(&call, store), group::check(&call, store)];
+    // A running node examines the sets itself, and records what it finds.
+    if NodeClient::connect(call.machine.home()).is_err() {
+        let alerts = set_review::review_own(&call, store).map_err(CliError::from);
+        checks.push(alerts.map(|alerts| alerts.iter().map(set_alert).collect()));
+    }
+    complete(&call, checks)
 }
 
 /// Like [`list`], for a command that must also work while the store cannot be opened.
@@ -112,4 +119,27 @@ pub fn false_entry(entry: &FalseEntry) -> Condition {
         "users now check every step; an admin removes the member with `assize group change --remove {member}`"
     );
     Condition::new(Kind::Dissent, fact, remedy).about(format!("entry {member} {package:?}"))
+}
+
+pub fn set_alert(SetAlert { set, fault }: &SetAlert) -> Condition {
+    let (kind, fact) = match fault {
+        SetFault::Unavailable(cause) => {
+            let (cause, _) = CliError::from_error(Code::Failed, cause).summary();
+            ("unavailable", format!("this member cannot get the package set {set}: {cause}"))
+        }
+        SetFault::Catalogue(name) => (
+            "catalogue",
+            format!("the catalogue of the package set {set} differs from it about `{name}`"),
+        ),
+        SetFault::Unreviewed => (
+            "unreviewed",
+            format!(
+                "the package set {set} was already due when this member first saw it, so nobody may have reviewed it"
+            ),
+        ),
+    };
+    let remedy = format!(
+        "ask an admin by another channel, who can withdraw it with `assize group change --remove {set}`"
+    );
+    Condition::new(Kind::Set, escape_line(&fact), remedy).about(format!("{kind} {set}"))
 }

@@ -47,7 +47,11 @@ impl Admins {
 impl fmt::Display for Admins {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let admins = count(self.keys.len(), "admin");
-        write!(f, "{} of {admins}, who can replace the members and the packages", self.threshold)
+        write!(
+            f,
+            "{} of {admins}, who can publish any source once the members have seen it",
+            self.threshold
+        )
     }
 }
 
@@ -108,6 +112,7 @@ fn settings(document: &Document) -> Vec<String> {
         let fingerprint = Secret::derive(&secret.0).to_text();
         lines.push(format!("private   for the holders of the link; fingerprint {fingerprint:.8}"));
     }
+    lines.extend(document.withdrawals().iter().map(|nar| format!("withdrawn the set {nar}")));
     if document.has_results() {
         lines.push("format    3, in which the members sign their results".into());
     }

@@ -208,6 +208,11 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::SetUpdate(update) => {
             return crate::updates::describe(update).into_iter().map(note).collect();
         }
+        Notice::HeldSet(held) => risk(format!(
+            "you keep the earlier package set, because {}",
+            crate::agreement::unacknowledged(held)
+        )),
+        Notice::SetAlert(alert) => risk(crate::conditions::set_alert(alert).text),
         Notice::Behind(lag) if lag.urgency.is_some() => risk(behind(lag)),
         Notice::Behind(lag) => warning(behind(lag)),
         Notice::EarlierByConsent(lag) => {
@@ -287,6 +292,7 @@ pub fn behind(Lag { attribute, version, blocker, urgency }: &Lag) -> String {
         Blocker::Failure(members) => {
             format!("its build has failed for {}", output::list(members))
         }
+        Blocker::Acknowledgements => "too few members have acknowledged its set".into(),
         Blocker::Evaluation(error) => format!("it cannot be evaluated: {error}"),
     };
     let risk = match urgency {

@@ -130,6 +130,15 @@ pub fn fault(Fault { command, kind, dissenters, .. }: &Fault) -> String {
         FaultKind::Disputed => {
             format!("`{command}` is disputed: {} got other outputs", builders(dissenters))
         }
+        FaultKind::Failed => format!(
+            "`{command}` may not come from its source: the build has failed for {}",
+            builders(dissenters)
+        ),
+        FaultKind::Withdrawn => {
+            format!(
+                "the installed `{command}` is from a package set that the group's admins have withdrawn"
+            )
+        }
         FaultKind::Unaccepted => {
             format!(
                 "the installed `{command}` is not accepted any more: too few of its votes still count"
@@ -149,6 +158,7 @@ pub fn cure(fault: &Fault) -> String {
         FaultKind::Disputed => {
             format!("run `assize why {name}`, or `assize {command}` to rely on a build of your own")
         }
+        FaultKind::Failed => format!("run `assize audit reproduce {name}` to build it here"),
         _ => format!("run `assize {command}`"),
     }
 }

@@ -44,7 +44,7 @@ pub fn package(PackageChange { name, change, before, after, .. }: &PackageChange
 pub fn describe(update: &SetUpdate) -> Vec<String> {
     let heading = match update.waits_until {
         Some(time) => format!("a new package set is waiting until {}:", output::time(time)),
-        None => "a new package set applies at once:".into(),
+        None => "a new package set is due:".into(),
     };
     let mut lines = Vec::from_iter(update.packages.iter().map(package));
     match &update.fault {

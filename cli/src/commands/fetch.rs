@@ -132,14 +132,20 @@ impl Fetch {
 
         let wait = Duration::from_secs(self.wait.unwrap_or(0).into());
         let begun = Instant::now();
+        call.await_urgent_set(&project, wait)?;
         let tell_missing = |missing: &[String]| {
             let names = output::list(missing.iter().map(|name| escape_line(name)));
             context.tell(&format!("too few members have built {names} yet"));
             context.tell(OUTSIDER_WAITS);
         };
         if !needs_graph
-            && let Some(plan) =
-                call.plan_signed_fetch(store, &project, attributes, wait, tell_missing)?
+            && let Some(plan) = call.plan_signed_fetch(
+                store,
+                &project,
+                attributes,
+                wait.saturating_sub(begun.elapsed()),
+                tell_missing,
+            )?
         {
             return Ok(plan);
         }

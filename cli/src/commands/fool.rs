@@ -82,8 +82,8 @@ impl WhoCanFoolMe {
         }
         let mut answers = Vec::new();
         for attribute in &self.attributes {
-            let (_, evaluation) =
-                call.evaluate(&self.project.get(), Some(attribute), Mode::Build)?;
+            let (origin, evaluation) =
+                call.evaluate_name(&self.project.get(), Some(attribute), Mode::Build)?;
             let packages: BTreeSet<Name> = evaluation
                 .derivations
                 .values()
@@ -103,7 +103,7 @@ impl WhoCanFoolMe {
                 exposure,
                 admins: admins.clone(),
                 executed_files: files.collect(),
-                prebuilt_files: prebuilt::find(&evaluation),
+                prebuilt_files: prebuilt::find_in(&call, &origin, &evaluation),
             });
         }
         print(context, &answers)

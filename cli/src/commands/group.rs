@@ -20,10 +20,10 @@ use node::{
 };
 use platform::paths::Real as _;
 use report::{
-    agreement,
+    agreement::{self, Awaited},
     exit::{CliError, Code},
     file, group,
-    output::{self, Line},
+    output::{self, Line, Style},
     updates::{describe, side_effects},
 };
 use serde_json::json;
@@ -122,12 +122,17 @@ fn show(context: &Context, wants_sources: bool) -> Result<(), CliError> {
     // Unlike an offline call, the command's own knows the faults of the mirrors.
     let mut standing = context.call().standing(&store)?.ok_or(MemberError::NoGroup)?;
     let waiting = updates::waiting(&call, &standing.document, wants_sources || context.json)?;
-    let prebuilt = prebuilt::in_set(&call, standing.document.packages(node::attest::now()))?;
+    let set = call.offline().current_set()?.ok_or(MemberError::NoGroup)?;
+    let prebuilt = prebuilt::in_set(&call, &set)?;
+    let awaited = agreement::awaited(&call, &standing)?;
 
     if context.json {
         let mut group = join::to_json(context)?;
         group["prebuiltFiles"] = json!(prebuilt.files);
         group["waiting"] = json!(waiting);
+        group["currentSet"] = json!(set.nar);
+        group["awaited"] =
+            awaited.iter().map(|one| json!({ "subject": one.subject, "text": one.fact })).collect();
         return Ok(output::json("group", &group)?);
     }
 
@@ -136,6 +141,9 @@ fn show(context: &Context, wants_sources: bool) -> Result<(), CliError> {
     standing.document = call.with_lists(&standing.document);
     let mut lines =
         report::group::describe_with(&standing, &call.compiled_policy()?, &link, &builders);
+    for Awaited { fact, remedy, .. } in awaited {
+        lines.push(Line::styled(Style::Error, "✘ ").and(format!("{fact}; {remedy}")));
+    }
     lines.extend(report::prebuilt::in_set(&prebuilt).into_iter().map(Line::new));
     lines.extend(waiting.iter().flat_map(describe).map(Line::new));
     lines.iter().try_for_each(Line::print_data)?;

@@ -4,14 +4,14 @@
 
 use std::{
     env,
-    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash},
     io,
     path::Path,
     process::ExitCode,
 };
 
 use node::{
-    Machine,
+    Machine, fault_marks,
     machine::{
         BuildOptions,
         install::{
@@ -19,7 +19,7 @@ use node::{
             pinning::{self, Changes},
         },
     },
-    run::profile::projects,
+    run::profile::{CURRENT, projects},
     set_updates::{ChangeKind, PackageChange},
     shell::{find_command, search_path},
     tools::{Stored, Tools},
@@ -74,21 +74,27 @@ impl Hook {
     }
 }
 
-/// Answers the shell at a prompt: prints a line that stands for the pins and the directory, and then
+/// Answers the shell at a prompt: prints a line that stands for the pins, the directory and the faults, and then
 /// the PATH if it changes. `seen` is that line at the previous prompt.
 fn step(context: &Context, seen: &str) -> Result<(), CliError> {
     let machine = &context.machine;
-    let (seen_pins, seen_place) = seen.split_once(' ').unwrap_or((seen, ""));
+    let mut seen = seen.split(' ');
+    let [seen_pins, seen_place, seen_faults] =
+        std::array::from_fn(|_| seen.next().unwrap_or_default());
     let found = Tools::find().transpose();
     let pins = match &found {
         None => "none".into(),
         Some(Err(_)) => "invalid".into(),
         Some(Ok(tools)) => tools.generation(),
     };
-    let place = BuildHasherDefault::<DefaultHasher>::new().hash_one(env::current_dir().ok());
-    let place = place.to_string();
+    let place = digest(env::current_dir().ok());
+    let warnings = fault_warnings(machine, &pins);
+    let faults = digest(&warnings);
     // This comes first, so that a failed or interrupted download is not repeated at each prompt.
-    output::say(&format!("{pins} {place}"))?;
+    output::say(&format!("{pins} {place} {faults}"))?;
+    if faults != seen_faults {
+        warnings.iter().for_each(|warning| context.tell(warning));
+    }
     let (is_new, has_moved) = (pins != seen_pins, place != seen_place);
 
     let is_unpinned = found.is_none();
@@ -128,6 +134,30 @@ fn step(context: &Context, seen: &str) -> Result<(), CliError> {
         output::raw(path.as_encoded_bytes())?;
     }
     Ok(())
+}
+
+fn digest(value: impl Hash) -> String {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value).to_string()
+}
+
+/// Returns a warning for each marked program, among the installed ones and those of the generation
+/// `pins`. A generation that cannot be read has no command on the `PATH`.
+fn fault_warnings(machine: &Machine, pins: &str) -> Vec<String> {
+    let Some(profile) =
+        fault_marks::exist(machine.home()).then(|| machine.profile().ok()).flatten()
+    else {
+        return Vec::new();
+    };
+
+    let generations = [pins, CURRENT].into_iter().filter_map(|name| profile.read(name).ok());
+    let programs = generations.flat_map(|generation| generation.programs);
+    let faults = programs
+        .filter_map(|(name, program)| fault_marks::read(machine.home(), name.as_str(), &program));
+    faults
+        .map(|fault| {
+            escape_line(&format!("assize: warning: {}", report::packages::warning(&fault)))
+        })
+        .collect()
 }
 
 /// Returns the commands in a directory that leaves the PATH, unless the user has left their project.

@@ -65,7 +65,7 @@ fn to_json(context: &Context, programs: &Programs) -> serde_json::Value {
             && let Some(program) = data.get_mut(&fault.command)
         {
             program["fault"] = json!(fault.kind);
-            if fault.kind != FaultKind::Unaccepted {
+            if fault.kind <= FaultKind::Disputed {
                 program["disputed"] = json!({ "dissenters": fault.dissenters });
             }
         }

@@ -196,7 +196,7 @@ pub(super) fn print_link(context: &Context, group: &Document) -> Result<(), CliE
 }
 
 /// Joins a group. Only a new group needs consent.
-pub(super) fn apply(context: &Context, plan: JoinPlan, yes: bool) -> Result<(), CliError> {
+fn apply(context: &Context, plan: JoinPlan, yes: bool) -> Result<(), CliError> {
     if plan.is_new() {
         consent(context, &plan, yes)?;
     }

@@ -43,11 +43,7 @@ impl Search {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = context.call().refresh_for_listing()?.with_set_choice(SetChoice::Describing);
         let mut found = call.search(&self.words)?;
-        let set = context
-            .machine
-            .group()?
-            .map(|group| call.with_list(group.packages(node::attest::now())))
-            .transpose()?;
+        let set = call.offline().current_set()?.map(|set| call.with_list(&set)).transpose()?;
         let group = set
             .map(|set| set.attributes.iter().map(|name| name.trim_matches('"').into()).collect());
         if self.group {

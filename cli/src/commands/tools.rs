@@ -206,7 +206,10 @@ fn join_group(context: &Context, link: &Invitation, yes: bool) -> Result<(), Cli
     join::review(context, yes, request, &lines)
         .map_err(|error| with_yes_hint(error, context, effect))?;
 
-    join::apply(context, join::plan_link(context, link)?, yes)
+    let plan = join::plan_link(context, link)?;
+    join::consent(context, &plan, yes)?;
+    // A project's file has chosen this version, so a member must not sign an approval of it.
+    Ok(context.call().join(plan.without_agreeing())?)
 }
 
 /// Says what `--yes` would agree to, if the user could not be asked.

@@ -14,7 +14,7 @@ use trust::{
     roster::{Attester, Roster},
 };
 
-use crate::{group::GroupFile, judgement::TrustStateError};
+use crate::{confirmed_sets, group::GroupFile, judgement::TrustStateError};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -43,19 +43,22 @@ impl Agreement {
         Self { agreed: chain.current().acknowledgement(), chosen: None, linked: None }
     }
 
-    /// Begins with the first version of a chain, which is the link's, for a store that is about to join its group.
-    pub fn begin(home: &Path, chain: &Chain) -> io::Result<()> {
+    /// Begins with the first version of a chain, which is the link's, for a store that is about to
+    /// join its group. A member approves that version only if `is_chosen` is `true`.
+    pub fn begin(home: &Path, chain: &Chain, is_chosen: bool) -> io::Result<()> {
+        confirmed_sets::begin(home, chain)?;
         let version = chain.versions()[0].acknowledgement();
         let first = Self {
             agreed: version,
-            chosen: (version.number > 1).then_some(version),
+            chosen: (is_chosen && version.number > 1).then_some(version),
             linked: Some(version),
         };
         Records(Self::path(home)).change(|all| *all = [(record(chain), first)].into())
     }
 
-    /// Stores the present agreement. This must come before the chain grows.
+    /// Stores the present agreement and the confirmed sets. This must come before the chain grows.
     pub fn keep(home: &Path, chain: &Chain) -> io::Result<()> {
+        confirmed_sets::change(home, chain, |_| {})?;
         Self::change(home, chain, |known| {
             _ = known.linked.get_or_insert(chain.versions()[0].acknowledgement())
         })
@@ -94,10 +97,12 @@ impl Agreement {
     /// Returns the agreed version. If only one of the two files was restored from a backup, the chain
     /// may lack it. The link's version is then the safe choice.
     pub fn agreed<'c>(&self, chain: &'c Chain) -> &'c Document {
-        chain
-            .find(&self.agreed)
-            .or_else(|| chain.find(&self.linked?))
-            .unwrap_or(&chain.versions()[0])
+        chain.find(&self.agreed).unwrap_or_else(|| self.linked(chain))
+    }
+
+    /// Returns the version with which the store has joined.
+    pub fn linked<'c>(&self, chain: &'c Chain) -> &'c Document {
+        self.linked.and_then(|linked| chain.find(&linked)).unwrap_or(&chain.versions()[0])
     }
 
     /// Returns the agreed version if the current one has another rule.

@@ -17,10 +17,7 @@ use protocol::{
     statement::{Body, Signed},
 };
 use serde::{Deserialize, Serialize};
-use trust::{
-    limits::SUCCESSIONS_MAX,
-    results::{self, Encoded, Report, page},
-};
+use trust::results::{self, Encoded, Report, page};
 
 /// Maximum number of missing entries that a user downloads instead of a feed checkpoint.
 pub const GAP_MAX: u64 = 64;
@@ -36,7 +33,8 @@ pub struct Tail {
     pub key: AttesterKey,
     /// The number of entries that the source has announced.
     pub len: u64,
-    /// The last entries. The list is empty if the source has not supplied them, or was not asked.
+    /// The last entries. If the source has not supplied them, or was not asked, the list is empty or
+    /// has only an announced succession.
     pub entries: Vec<Encoded>,
 }
 
@@ -66,6 +64,17 @@ pub fn directory(home: &Path) -> PathBuf {
 }
 
 impl Tail {
+    /// Returns the last entry, if it is a succession of the key.
+    pub fn succession(&self) -> Option<Signed> {
+        let last = self.entries.last()?.decode()?;
+        let is_succession = matches!(last.statement().body, Body::Succeed { .. });
+        if is_succession && last.statement().attester == self.key {
+            last.verify().ok()
+        } else {
+            None
+        }
+    }
+
     /// Returns the entries from the last report on, if they are a valid part of the key's feed.
     pub fn verify(&self) -> Option<VerifiedTail> {
         let mut tail = Vec::new();
@@ -95,10 +104,6 @@ impl VerifiedTail {
         results::signed_report(&self.0[0].statement().body).expect("the first entry signs a report")
     }
 
-    pub fn successor(&self) -> Option<AttesterKey> {
-        successor(self.0.last()?)
-    }
-
     /// Returns the evidence of a fork, if these entries contradict some that are known.
     pub fn contradiction(&self, known: &[Signed]) -> Option<Equivocation> {
         for new in &self.0 {
@@ -112,6 +117,10 @@ impl VerifiedTail {
             }
         }
         None
+    }
+
+    pub fn entries(&self) -> &[Signed] {
+        &self.0
     }
 
     /// Adds the report, whose page is `archive`.
@@ -158,30 +167,6 @@ impl FeedCheckpoint {
             .ok_or_else(|| io::Error::other("it does not match its signatures"))
     }
 
-    /// Returns the feed checkpoints of some keys and of their successors. `stored_successor` knows
-    /// those whose predecessor's feed is in the store.
-    pub fn load_all(
-        home: &Path,
-        keys: impl IntoIterator<Item = AttesterKey>,
-        stored_successor: impl Fn(&AttesterKey) -> Option<AttesterKey>,
-    ) -> Vec<Self> {
-        let mut all = Vec::new();
-        if !directory(home).exists() {
-            return all;
-        }
-
-        for mut key in keys {
-            for _ in 0..=SUCCESSIONS_MAX {
-                let checkpoint = Self::load(home, &key);
-                let next = stored_successor(&key).or_else(|| checkpoint.as_ref()?.successor());
-                all.extend(checkpoint);
-                let Some(next) = next else { break };
-                key = next;
-            }
-        }
-        all
-    }
-
     pub fn save(&self, home: &Path) -> io::Result<()> {
         let tail = self.tail.iter().map(Encoded::from).collect();
         let stored = Stored { version: FORMAT.version, report: self.report.clone(), tail };
@@ -196,15 +181,8 @@ impl FeedCheckpoint {
         Head::after(self.tail.last().expect("a tail has the signature of its report"))
     }
 
-    pub fn successor(&self) -> Option<AttesterKey> {
-        successor(self.tail.last()?)
-    }
-}
-
-/// Returns the key that a succession names.
-fn successor(signed: &Signed) -> Option<AttesterKey> {
-    match signed.statement().body {
-        Body::Succeed { successor, .. } if !signed.is_unknown() => Some(successor),
-        _ => None,
+    /// Returns the statements of the report and of the tail. Some occur twice.
+    pub fn statements(&self) -> impl Iterator<Item = &Signed> {
+        self.others.iter().chain(&self.tail)
     }
 }

@@ -30,7 +30,7 @@ use trust::{
     group::Document,
     key_status::KeyStatuses,
     ledger::{ActionClaim, CheckedProofs, Claims, Execution, Voters},
-    policy::{Dissent, Policy, PolicyError},
+    policy::{Policy, PolicyError},
     release::Releases,
     resolve::{self, KnownOutputs, NodeState, OutputLookup, Resolution, ResolveError},
     roster::{Roster, RosterError},
@@ -38,6 +38,8 @@ use trust::{
 };
 
 use self::detached::{apply_detached, is_after_feed};
+#[doc(hidden)]
+pub use self::group::GroupStatements;
 use crate::{
     Retractions,
     news::{self, Obstacle},
@@ -155,19 +157,11 @@ pub trait Excerpts: Send + Sync {
     fn available_claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
         self.claims(action)
     }
-}
 
-/// The excerpts for a policy under which no dissent stops an output. An unavailable claim could
-/// at worst be a dissent, so it does not stop an output either.
-struct Available(Arc<dyn Excerpts>);
-
-impl Excerpts for Available {
-    fn feeds(&self) -> Vec<(Head, &[Signed])> {
-        self.0.feeds()
-    }
-
-    fn claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
-        self.0.available_claims(action)
+    /// Returns further statements of skipped entries, whose successions and retractions apply.
+    #[doc(hidden)]
+    fn remembered(&self) -> Vec<&Signed> {
+        Vec::new()
     }
 }
 
@@ -227,6 +221,9 @@ impl TrustState {
                 key_statuses.apply(&Evidence::Statement(signed.clone()));
             }
         }
+        for signed in excerpts.iter().flat_map(|excerpts| excerpts.remembered()) {
+            key_statuses.apply(&Evidence::Statement(signed.clone()));
+        }
 
         let detached = apply_detached(&store, excerpts.as_deref(), evidence, &mut key_statuses)?;
         // The age of a feed says nothing about statements that are not in it.
@@ -235,10 +232,6 @@ impl TrustState {
         heads.retain(|head| !undated.contains(&head.attester()));
         let voters = Voters::new(&roster, own, &key_statuses, now).with_heads(heads.clone(), now);
         let obstacles = clock_obstacles(&heads, &voters, &key_statuses);
-
-        let holds = policy.package_policies().any(|package| package.dissent() == Dissent::Hold);
-        let excerpts =
-            excerpts.map(|excerpts| if holds { excerpts } else { Arc::new(Available(excerpts)) });
 
         let retractions = Retractions::load(&store, own.as_ref())?;
         let state = Self {
@@ -278,6 +271,7 @@ impl TrustState {
             retractions: &self.retractions,
             detached: &self.detached,
             excerpts: self.excerpts.as_deref(),
+            policy: &self.policy,
         }
     }
 
@@ -467,16 +461,20 @@ struct Knowledge<'s> {
     retractions: &'s Retractions,
     detached: &'s Detached,
     excerpts: Option<&'s dyn Excerpts>,
+    policy: &'s Policy,
 }
 
 impl OutputLookup for Knowledge<'_> {
     type Error = LookupError;
 
     fn claims(&mut self, action: &ActionId) -> Result<Vec<ActionClaim>, LookupError> {
-        // An unavailable claim may be a dissent, so no other claim may count without it.
-        let Some(light) = excerpted_claims(self.excerpts, action) else {
-            return Ok(Vec::new());
+        // An unavailable claim may be a dissent. If that could stop the outputs, no other claim
+        // may count without it.
+        let light = match self.excerpts {
+            Some(excerpts) if !self.policy.may_hold() => excerpts.available_claims(action),
+            excerpts => excerpted_claims(excerpts, action),
         };
+        let Some(light) = light else { return Ok(Vec::new()) };
 
         let detached = self.detached.get(action).into_iter().flatten().cloned();
         let stored = self.store.claims(action)?;

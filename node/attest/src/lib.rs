@@ -8,6 +8,8 @@
 #[doc(hidden)]
 pub mod agreement;
 #[doc(hidden)]
+pub mod confirmed_sets;
+#[doc(hidden)]
 pub mod envelope;
 #[doc(hidden)]
 pub mod feed_checkpoint;
@@ -28,6 +30,8 @@ pub mod public_key;
 #[doc(hidden)]
 pub mod read_access;
 pub mod sharing;
+#[doc(hidden)]
+pub mod skipped_feed;
 pub mod summary;
 
 use std::{sync::Arc, time::Duration};

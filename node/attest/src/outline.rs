@@ -8,10 +8,8 @@ use protocol::{
     statement::{Body, Signed},
 };
 use store::{LookupError, Store};
+pub use trust::group::statements::CHECKPOINT;
 use trust::results;
-
-/// The name of the releases that sign an index (SPEC §25.5).
-pub const CHECKPOINT: &str = "assize-feed-index";
 
 #[derive(Default)]
 pub struct Outline {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use store::{LookupError, Store};
 use trust::group::{Acknowledgement, Document};
 
-/// Maximum number of approvals that are kept. A member can sign any number of them.
+/// Maximum number of approvals, and of acknowledgements, that are kept. A member can sign any number.
 const APPROVALS_MAX: usize = 256;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -27,8 +27,19 @@ pub struct Summary {
     /// The last versions of the group that the feed approves, by the number of their entry.
     #[doc(hidden)]
     pub approved: BTreeMap<u64, Acknowledgement>,
+    /// The last acknowledgements, by the number of their entry.
+    #[doc(hidden)]
+    pub acknowledgements: BTreeMap<u64, Acknowledged>,
     #[doc(hidden)]
     pub node: Option<NamedNode>,
+}
+
+/// An entry of a feed that acknowledges a version.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Acknowledged {
+    pub version: Acknowledgement,
+    pub time: u64,
 }
 
 /// The last entry of a feed that names a member's node.
@@ -46,7 +57,7 @@ impl Summary {
         key: &AttesterKey,
         group: Option<&Document>,
     ) -> Result<Self, LookupError> {
-        let name = format!("feed 2 {:?} {key} {:?}", store.home(), group.map(Document::first));
+        let name = format!("feed 3 {:?} {key} {:?}", store.home(), group.map(Document::first));
         let cached = cache.get(name.as_bytes()).and_then(|json| serde_json::from_slice(&json).ok());
         let mut summary: Self = cached.unwrap_or_default();
         let before = summary.last;
@@ -76,8 +87,15 @@ impl Summary {
     }
 
     /// Notes what an entry says about a group.
-    pub(crate) fn add(&mut self, group: &Document, Statement { seq, body, .. }: &Statement) {
-        self.acknowledged = self.acknowledged.max(group.acknowledged_by(body));
+    pub(crate) fn add(&mut self, group: &Document, Statement { seq, time, body, .. }: &Statement) {
+        if let Some(version) = group.acknowledged_by(body) {
+            self.acknowledged = self.acknowledged.max(Some(version));
+            self.acknowledgements.insert(*seq, Acknowledged { version, time: *time });
+        }
+        if self.acknowledgements.len() > APPROVALS_MAX {
+            self.acknowledgements.pop_first();
+        }
+
         self.approved.extend(group.approved_by(body).map(|version| (*seq, version)));
         if self.approved.len() > APPROVALS_MAX {
             self.approved.pop_first();

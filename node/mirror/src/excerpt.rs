@@ -3,6 +3,7 @@
 
 use std::{fs, io, path::PathBuf};
 
+use attest::skipped_feed::SkippedFeed;
 use protocol::{
     evidence::{self, Evidence, KeyProofs, MAGIC, UnverifiedEvidence},
     feed::Head,
@@ -51,11 +52,11 @@ pub(crate) fn successor(
     key: &AttesterKey,
     excerpt: Option<&Excerpt>,
 ) -> Result<Option<AttesterKey>, LookupError> {
-    let mut statuses = attest::key_statuses(store, [*key])?;
+    let mut feed = SkippedFeed::load(store, key)?;
     for signed in excerpt.iter().flat_map(|excerpt| &excerpt.others) {
-        statuses.apply(&Evidence::Statement(signed.clone()));
+        feed.known.add(signed);
     }
-    Ok(statuses.get(key).and_then(|status| status.successor()))
+    feed.successor(store)
 }
 
 /// Returns `false` if a thief may have signed the index, which could then invent early entries.
@@ -105,7 +106,14 @@ impl Excerpt {
         let entry = fs::read(path(store, key)).ok()?;
         let (len, rest) = entry.split_first_chunk()?;
         let (index, range) = rest.split_at_checked(u32::from_le_bytes(*len) as usize)?;
-        Self::verify(key, index.into(), range)
+        Self::verify(key, index.into(), range).filter(|excerpt| excerpt.fits_successions(store))
+    }
+
+    /// Returns `false` if the key has signed a succession with which this excerpt does not end.
+    pub(crate) fn fits_successions(&self, store: &Store) -> bool {
+        let end = self.head();
+        SkippedFeed::load(store, &end.attester())
+            .is_ok_and(|feed| feed.known.admits(&end) && feed.bounded(end.len()) == end.len())
     }
 
     /// Returns the tail as it is in the feed's file.

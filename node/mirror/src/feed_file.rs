@@ -152,11 +152,18 @@ pub(crate) fn essential(items: impl IntoIterator<Item = Evidence>) -> Vec<Eviden
     let widest = kept.iter().rfind(|proof| lacks_anchor(proof)).cloned();
     kept.retain(|proof| !lacks_anchor(proof) || Some(proof) == widest.as_ref());
     let head = proofs.head.map(Evidence::Head);
-    let last = statements
-        .into_iter()
-        .max_by_key(tip)
-        .filter(|statement| tip(statement) > head.as_ref().and_then(tip));
-    kept.into_iter().chain(head).chain(last).collect()
+
+    // A retired key can still sign a longer head, which must not hide its succession.
+    let succession =
+        statements.iter().filter(|item| is_succession(item)).min_by_key(|item| tip(item));
+    let latest = statements.iter().max_by_key(|item| tip(item));
+    let last =
+        succession.or(latest.filter(|statement| tip(statement) > head.as_ref().and_then(tip)));
+    kept.into_iter().chain(head).chain(last.cloned()).collect()
+}
+
+pub(crate) fn is_succession(item: &Evidence) -> bool {
+    matches!(item, Evidence::Statement(signed) if Head::after(signed).has_ended())
 }
 
 pub(crate) fn encode(items: impl Iterator<Item = Evidence>) -> Vec<u8> {

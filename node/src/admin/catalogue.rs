@@ -1,4 +1,4 @@
-//! Makes the catalogue of a set, and checks one that another admin has made (SPEC §26.2).
+//! Makes the catalogue of a set, and checks one that another machine has made (SPEC §26.2).
 
 use std::collections::BTreeSet;
 
@@ -9,14 +9,13 @@ use tracing::debug;
 use trust::{
     group::{
         PackageSet,
-        catalogue::{Catalogue, Offer},
+        catalogue::{ALIAS_OF, Catalogue, Offer},
     },
     results::{page::NewPages, table::Writer},
 };
 
 use crate::machine::{
     Call, Entry, Error, PackageOrigin, Result,
-    error::extra::ExtraError,
     results::catalogues::{Offers, TOP_LEVEL, built, permissions},
 };
 
@@ -49,20 +48,18 @@ pub(super) fn make(call: &Call, tree: &Tree, attributes: &[String]) -> Result<Ca
     Ok(Catalogue { nar: first.nar, size: first.size, count })
 }
 
-/// Fails if a catalogue grants a program some access that its set does not declare. An admin
-/// reviews the set's sources, but another one may have made the catalogue.
-pub(super) fn check(call: &Call, set: &PackageSet) -> Result<()> {
-    let Some(signed) = call.offers(set)? else { return Ok(()) };
+/// Returns a name about which a catalogue differs from its set. People review the set's sources,
+/// but one admin has made the catalogue.
+pub(crate) fn difference(call: &Call, set: &PackageSet) -> Result<Option<String>> {
+    let Some(signed) = call.offers(set)? else { return Ok(None) };
     let attributes = Vec::from_iter(built(&signed).cloned());
     let own = evaluate_offers(call, &call.tree_from_peers(set.archive())?, &attributes)?;
 
-    for (name, offer) in signed {
-        let declared = own.get(&name).cloned().unwrap_or_default();
-        if !is_declared(&offer, &declared) {
-            return Err(ExtraError::FalseCatalogue(name).into());
-        }
-    }
-    Ok(())
+    let undeclared = signed
+        .iter()
+        .find(|(name, offer)| !is_declared(offer, own.get(*name).unwrap_or(&Offer::default())));
+    let omitted = own.iter().find(|(name, offer)| offer.is_package && !signed.contains_key(*name));
+    Ok(undeclared.or(omitted).map(|(name, _)| name.clone()))
 }
 
 fn list_attribute(call: &Call, tree: &Tree, attribute: &str) -> Result<Evaluation> {
@@ -103,16 +100,16 @@ fn evaluate_offers(call: &Call, tree: &Tree, attributes: &[String]) -> Result<Of
         // An attribute path quotes a name with special characters, but the index does not.
         let quoted = format!("{name:?}");
         let name = if offers.contains_key(&quoted) { quoted } else { name };
-        for alias in &entry.aliases {
-            offers
-                .entry(alias.clone())
-                .or_insert(Offer { same_as: Some(name.clone()), ..Offer::default() });
-        }
-
-        let offer = offers.entry(name).or_default();
+        let offer = offers.entry(name.clone()).or_default();
         offer.about = Some(about(&entry));
         offer.version = offer.version.take().or(entry.version);
         offer.description = offer.description.take().or(entry.description.as_deref().map(shorten));
+
+        // The members sign a result for each alias, so no verdict relies on `aliasOf`.
+        let for_alias = Offer { about: Some(json!({ ALIAS_OF: name })), ..offer.clone() };
+        for alias in entry.aliases {
+            offers.entry(alias).or_insert_with(|| for_alias.clone());
+        }
     }
 
     for attribute in attributes {
@@ -126,9 +123,11 @@ fn evaluate_offers(call: &Call, tree: &Tree, attributes: &[String]) -> Result<Of
     Ok(offers)
 }
 
-/// Returns `true` if a signed entry names the same package as its set, and grants no more access.
+/// Returns `true` if a signed entry says nothing about a package that its set does not.
 fn is_declared(signed: &Offer, declared: &Offer) -> bool {
-    signed.same_as == declared.same_as
+    signed.alias_of().is_none_or(|target| declared.alias_of() == Some(target))
+        && (declared.is_package || !signed.is_package)
+        && (signed.version.is_none() || signed.version == declared.version)
         && signed.access.iter().all(|permission| declared.access.contains(permission))
 }
 
@@ -199,6 +198,9 @@ mod tests {
             (alias("lua"), alias("lua"), true),
             (alias("lua"), alias("make"), false),
             (alias("lua"), package(&[]), false),
+            (alias("lua"), Offer { about: Some(json!({ ALIAS_OF: "lua" })), ..package(&[]) }, true),
+            (Offer { is_package: true, ..package(&[]) }, package(&[]), false),
+            (Offer { version: Some("2".into()), ..package(&[]) }, package(&[]), false),
         ] {
             assert_eq!(is_declared(&signed, &declared), expected, "{signed:?} for {declared:?}");
         }

@@ -3,12 +3,13 @@
 mod mirror_access;
 mod policy;
 mod sets;
+mod withdrawals;
 
 use std::time::Duration;
 
 use attest::{key::KeyFileError, read_access::ReadAccess};
 use mirror::Address;
-use protocol::{key::AttesterKey, name::Name, secret::Secret, ticket::Ticket};
+use protocol::{id::NarHash, key::AttesterKey, name::Name, secret::Secret, ticket::Ticket};
 use serde_json::{Value, json};
 use store::LookupError;
 use trust::{
@@ -48,7 +49,8 @@ pub struct Changes {
     pub operator: Option<Name>,
     pub admins: Vec<AttesterKey>,
     pub mirrors: Vec<Address>,
-    /// The names of members, the keys of admins and the addresses of mirrors.
+    /// The names of members, the keys of admins, the addresses of mirrors, and the hashes of the
+    /// package sets to withdraw.
     pub remove: Vec<String>,
     /// The fields of the policy to replace.
     pub policy: Option<Value>,
@@ -116,8 +118,12 @@ impl Admin {
 
         let names_before = member_names(&members);
         let admins_before = terms.admins.len();
+        let mut withdrawn = Vec::new();
         for name in &changes.remove {
-            remove(&mut terms, &mut members, name)?;
+            match protocol::text::pasted(name).parse::<NarHash>() {
+                Ok(set) => withdrawn.push(set),
+                Err(_) => remove(&mut terms, &mut members, name)?,
+            }
         }
 
         add_members(machine, &mut members, changes, current.is_none())?;
@@ -142,16 +148,17 @@ impl Admin {
         let change = MemberChange { before: names_before, after: member_names(&members) };
         policy::update(&mut terms.policy, &change, changes.policy.as_ref());
 
-        terms.roster = serde_json::from_str(&members.to_json()).map_err(GroupError::Json)?;
         terms.name = changes.name.clone().unwrap_or(terms.name);
         terms.expires = attest::now() + LIFE.as_secs();
 
         let has_results =
             additions.has_results.unwrap_or(current.is_some_and(Document::has_results));
-        self.change_packages(&mut terms, changes, has_results)?;
+        self.change_packages(&mut terms, changes, &withdrawn, has_results)?;
         if additions.is_delay_new {
             change_delay(machine, &mut terms, changes.delay);
         }
+        withdrawals::record(&mut members, current, &withdrawn, &terms.packages)?;
+        terms.roster = serde_json::from_str(&members.to_json()).map_err(GroupError::Json)?;
 
         let document = seal(machine, &terms, current, additions)?;
         if changes.packages.is_some() || current.is_none() {

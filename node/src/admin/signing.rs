@@ -36,6 +36,9 @@ impl Admin {
         let previous = Self::open(&self.call)?.predecessor(draft)?;
         if let Some(previous) = &previous {
             check_caught_up(&self.call, previous)?;
+            if is_outdated(previous, draft) {
+                return Err(ExtraError::OutdatedDraft.into());
+            }
         }
         self.check_new_catalogues(previous.as_ref(), draft)?;
 
@@ -51,20 +54,38 @@ impl Admin {
         Ok(())
     }
 
-    /// Fails if a new catalogue contradicts its set. Other errors, such as a set that cannot be
-    /// downloaded, do not prevent signing, because the review has warned of them.
+    /// Fails unless each new catalogue is known to agree with its set.
     fn check_new_catalogues(&self, previous: Option<&Document>, draft: &Document) -> Result<()> {
         let known = Vec::from_iter(previous.iter().flat_map(|version| &version.terms().packages));
+
+        // A machine that is only being named as an admin has no source of the set. Its signature
+        // decides nothing, because the previous admins must sign too.
+        let is_newcomer = previous.is_none()
+            && draft.terms().number > 1
+            && !self.call.machine.group_files().has_signed_in_group(draft)?;
+
         for set in &draft.terms().packages {
-            if known.iter().all(|old| (old.nar, old.catalogue()) != (set.nar, set.catalogue()))
-                && let Err(Error::Io(error)) = catalogue::check(&self.call, set)
-                && matches!(ExtraError::inside(&error), Some(ExtraError::FalseCatalogue(_)))
-            {
-                return Err(Error::Io(error));
+            if known.iter().any(|old| old.id() == set.id()) {
+                continue;
+            }
+            match catalogue::difference(&self.call, set) {
+                Ok(None) => {}
+                Ok(Some(name)) => return Err(ExtraError::FalseCatalogue(name).into()),
+                Err(Error::Interrupted) => return Err(Error::Interrupted),
+                Err(_) if is_newcomer => {}
+                Err(cause) => return Err(ExtraError::UncheckedCatalogue(cause.into()).into()),
             }
         }
         Ok(())
     }
+}
+
+/// Returns `true` if a draft was made while a set was waiting that has come due since, and would
+/// now replace it with the set before it.
+fn is_outdated(previous: &Document, draft: &Document) -> bool {
+    let now = attest::now();
+    let [first, second] = &previous.terms().packages[..] else { return false };
+    second.from <= now && draft.packages(now) == first && !draft.withdrawals().contains(&second.nar)
 }
 
 /// Fails if this store may come from a backup that lacks a successor of `version`. A second

@@ -12,7 +12,8 @@ use trust::verdict::Verdict;
 
 use super::Error;
 use crate::{
-    install_records::Fault, lag::Lag, realise::RealiseError, set_updates::SetUpdate, setup::Setup,
+    install_records::Fault, lag::Lag, member::set_review::SetAlert, realise::RealiseError,
+    set_updates::SetUpdate, setup::Setup,
 };
 
 /// Something that the user should know, and that does not make an operation fail. All texts may
@@ -164,6 +165,9 @@ pub enum Notice<'n> {
     FalseEntry(&'n FalseEntry),
     /// The group has a new package set, which may still be waiting.
     SetUpdate(&'n SetUpdate),
+    /// The user keeps an earlier set, because too few members have acknowledged the due one.
+    HeldSet(&'n sync::HeldSet),
+    SetAlert(&'n SetAlert),
     /// A package comes from an earlier set.
     Behind(&'n Lag),
     /// The described version is not accepted, and an installation would offer an earlier one.

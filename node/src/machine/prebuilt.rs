@@ -9,18 +9,27 @@ use std::{
 };
 
 use eval::{Evaluation, Mode};
+use local::tree::Packed;
 use protocol::{
     derivation::{Build, Fetch, Input, Kind},
+    glob::Glob,
     id::{DerivationId, NarHash},
     location::Location,
 };
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 use trust::group::PackageSet;
 
-use crate::machine::{Call, Error, PackageOrigin, Result};
+use crate::{
+    archives,
+    machine::{Call, Error, PackageOrigin, Result},
+};
 
 /// Time after which no further package of a set is evaluated. The next call goes on from there.
 const SET_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// The first bytes of WebAssembly modules and of Linux programs.
+const PROGRAM_MAGICS: [&[u8]; 2] = [b"\0asm", b"\x7fELF"];
 
 /// The files of one origin.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,6 +104,65 @@ pub fn find(evaluation: &Evaluation) -> Vec<Prebuilt> {
     origins.into_list()
 }
 
+/// Like [`find`], but also names the programs in the sources of other people. A build can ship such
+/// a file unchanged, and every builder then gets the same bytes.
+pub fn find_in(call: &Call, origin: &PackageOrigin, evaluation: &Evaluation) -> Vec<Prebuilt> {
+    let mut origins = Origins::default();
+    for Prebuilt { origin, files } in find(evaluation) {
+        origins.0.insert(origin, files);
+    }
+    if origin.project_root().is_some() {
+        return origins.into_list();
+    }
+
+    let unexamined = undeclared_sources(evaluation);
+    for source in evaluation.sources.iter().filter(|source| unexamined.contains(&source.hash)) {
+        let name = source_name(evaluation, &source.hash);
+        // The evaluation has checked the patterns.
+        let exclude =
+            Vec::from_iter(source.exclude.iter().flat_map(|text| Glob::new(text.as_str())));
+        match Packed::from_path(call.machine.cache(), &source.path, &exclude) {
+            Ok(packed) => {
+                for (inside, content) in archives::files(&packed.archive) {
+                    if PROGRAM_MAGICS.iter().any(|magic| content.starts_with(magic)) {
+                        origins.add(
+                            None,
+                            if inside.is_empty() {
+                                name.clone()
+                            } else {
+                                format!("{name}/{inside}")
+                            },
+                        );
+                    }
+                }
+            }
+            Err(error) => debug!(name, %error, "cannot search a source for programs"),
+        }
+    }
+    origins.into_list()
+}
+
+/// Returns the sources that no build declares as prebuilt, or runs.
+fn undeclared_sources(evaluation: &Evaluation) -> BTreeSet<NarHash> {
+    let mut sources = BTreeSet::new();
+    let mut listed = BTreeSet::new();
+    for (id, derivation) in evaluation.derivations.iter() {
+        let Kind::Build(build) = derivation.kind() else { continue };
+        let note = evaluation.derivations.notes.get(id);
+        for (name, input) in &build.inputs {
+            let Input::Nar(nar) = input else { continue };
+            let is_declared = note.is_some_and(|note| {
+                note.prebuilt.is_some() || note.prebuilt_sources.contains_key(name)
+            });
+            if is_declared || executed_inputs(build).any(|executed| executed == Some(input)) {
+                listed.insert(*nar);
+            }
+            sources.insert(*nar);
+        }
+    }
+    &sources - &listed
+}
+
 /// Returns the locations of a download, without logins. A file from peers has only a name.
 pub(crate) fn locations(fetch: &Fetch) -> String {
     let shown = |text: &String| match text.parse().ok()? {
@@ -158,10 +226,10 @@ pub fn in_set(call: &Call, set: &PackageSet) -> Result<InSet> {
     let (mut origins, mut unexamined) = (Origins::default(), 0);
 
     for attribute in &listed.attributes {
-        let key = format!("prebuilt {} {attribute}", set.nar);
+        let key = format!("prebuilt 2 {} {attribute}", set.nar);
         let cached = cache.get(key.as_bytes()).and_then(|json| serde_json::from_slice(&json).ok());
         let evaluate = || match reader.evaluate_in(&origin, Some(attribute), Mode::Build) {
-            Ok(evaluation) => Ok(Some(find(&evaluation))),
+            Ok(evaluation) => Ok(Some(find_in(call, &origin, &evaluation))),
             Err(Error::Interrupted) => Err(Error::Interrupted),
             Err(_) => Ok(None),
         };

@@ -3,6 +3,7 @@
 mod cargo_settings;
 pub(crate) mod evaluation;
 mod git_commits;
+mod held_set;
 mod last_accepted;
 pub(crate) mod locating;
 mod package_sets;

@@ -5,6 +5,7 @@ pub(crate) mod dissent;
 pub mod judging;
 pub(crate) mod lineage;
 pub mod listings;
+pub mod marks;
 pub mod packages;
 pub mod producers;
 pub mod programs;

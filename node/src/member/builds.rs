@@ -28,6 +28,7 @@ use super::{
     disk_space::Space,
     inventory::Scanner,
     reports::{Reporter, notes, signing},
+    set_review,
 };
 use crate::machine::{
     BuildOptions, Call, Error, MemberError, Reach, Result, notice::Notice, purpose::Purpose,
@@ -97,6 +98,7 @@ pub fn build(call: &Call, work: &GroupWork<'_>) -> Result<GroupBuild> {
         check_reached(call, &store)?;
     }
 
+    set_review::warn(call, &store, name)?;
     let mut member = Member::new(call, &store, group.clone(), name.clone());
     let mut agenda = Agenda::new(&member, only)?;
     let all = agenda.jobs.clone();

@@ -18,7 +18,7 @@ use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name, re
 use store::Store;
 use sync::Depth;
 use trust::{
-    group::{Chain, Document, PackageSet},
+    group::{Chain, Document, PackageSet, statements::is_reserved},
     roster::SELF,
 };
 
@@ -26,7 +26,7 @@ use self::{
     batch::{Batch, FirstPages},
     envelopes::EnvelopePush,
 };
-use super::{builder_keys, reports::Reporter, statements};
+use super::{builder_keys, reports::Reporter, set_review, statements};
 use crate::machine::{Call, Machine, MemberError, Reach, Result, error::extra::ExtraError};
 
 /// Maximum size of another member's feed at a builder's home. A forge refuses a whole commit for
@@ -335,7 +335,8 @@ impl Push {
             let (name, version) = pin.strip_prefix("release/")?.split_once('@')?;
             own.get(&name.parse().ok()?, Some(&version.parse().ok()?))
         });
-        Ok(pinned.map(|published| published.release.clone()).collect())
+        let releases = pinned.map(|published| published.release.clone());
+        Ok(releases.filter(|release| !is_reserved(&release.name)).collect())
     }
 
     fn archives(&self, kind: Archives, group: Option<&Document>) -> Result<BTreeSet<NarHash>> {
@@ -402,6 +403,11 @@ impl Push {
 
         let unlocked = self.call.machine.unlocked_key()?;
         let attester = self.call.attester(unlocked.clone(), Reach::Peers);
+        if let Some(group) = statements::unacknowledged(&self.call.machine, &self.store)?
+            && let Some(name) = group.member(&own)
+        {
+            set_review::warn(&self.call, &self.store, name)?;
+        }
         for body in statements::owed(&self.call.machine, &self.store)? {
             attester.append(&self.store, body)?;
         }

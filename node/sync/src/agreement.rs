@@ -2,11 +2,17 @@
 
 use attest::{
     agreement::Agreement,
-    judgement::{TrustState, TrustStateError},
+    group::Membership,
+    judgement::{GroupStatements, TrustState, TrustStateError},
 };
+use protocol::name::Name;
 use serde_json::Value;
 use trust::{
-    group::{Chain, Document},
+    group::{
+        Chain, Document,
+        approvals::{Approval, missing_approvals},
+    },
+    ledger::Voters,
     policy::Policy,
     roster::Roster,
 };
@@ -19,6 +25,14 @@ pub struct OpenChange {
     pub current: Document,
     /// `true` if this machine's approval counts for other users.
     pub needs_own_approval: bool,
+}
+
+/// A change of the members or the policy that too few members have approved.
+pub struct MissingApprovals {
+    /// The number of the version whose rule earlier users keep.
+    pub agreed: u64,
+    /// The members of that version who have not approved.
+    pub members: Vec<Name>,
 }
 
 impl GroupFiles {
@@ -110,11 +124,60 @@ impl GroupClient {
             return Ok(false);
         }
 
-        let last = trust.last_agreed(chain, agreed, &self.cache)?;
+        let approvals = self.group_statements(trust, chain, agreed)?.approvals;
+        let last = chain.last_agreed(agreed, &approvals, trust.key_statuses(), attest::now());
         let has_moved = last.id() != agreed.id();
         if has_moved {
             Agreement::advance(directory, chain, last)?;
         }
         Ok(has_moved)
+    }
+
+    /// Returns the approvals that the group's earlier users still wait for. Admins and members have
+    /// usually agreed themselves, so their own agreement does not show that.
+    pub(crate) fn missing_approvals(&self, trust: &TrustState) -> Result<Option<MissingApprovals>> {
+        let Some(Membership { chain, .. }) = self.files.membership()? else { return Ok(None) };
+        let now = attest::now();
+
+        // The store has followed the members' feeds since it has joined. No link leads to a version
+        // that has expired.
+        let linked = Agreement::read(&self.files.directory, &chain)?.linked(&chain);
+        let mut recent = chain.since(linked).iter().filter(|old| old.check_expiry(now).is_ok());
+        let Some(first) = recent.next() else { return Ok(None) };
+        if first.has_same_rule(chain.current()) && recent.all(|old| old.has_same_rule(first)) {
+            return Ok(None);
+        }
+
+        let approvals = self.group_statements(trust, &chain, first)?.approvals;
+        let agreed = chain.last_agreed(first, &approvals, trust.key_statuses(), now);
+        if agreed.has_same_rule(chain.current()) {
+            return Ok(None);
+        }
+
+        let run =
+            chain.versions().chunk_by(Document::has_same_rule).next_back().unwrap_or_default();
+        let members = missing_approvals(agreed, run, &approvals, trust.key_statuses(), now);
+        Ok(members.map(|members| MissingApprovals { agreed: agreed.terms().number, members }))
+    }
+
+    /// Returns the members' statements since `first`, without those of builders that the user has
+    /// removed.
+    pub(crate) fn group_statements(
+        &self,
+        trust: &TrustState,
+        chain: &Chain,
+        first: &Document,
+    ) -> Result<GroupStatements> {
+        let roster = self.files.roster_file().read()?;
+        let own = Voters::new(&roster, None, trust.key_statuses(), attest::now());
+        let counts = |statement: &Approval| {
+            let builder = own.name_of(&statement.key).and_then(|name| roster.get(name));
+            builder.is_none_or(|builder| !builder.expired(attest::now()))
+        };
+
+        let mut statements = trust.group_statements(chain, first, &self.cache)?;
+        statements.approvals.retain(counts);
+        statements.acknowledgements.retain(counts);
+        Ok(statements)
     }
 }

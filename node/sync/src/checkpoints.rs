@@ -4,20 +4,14 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use attest::{
     agreement::Agreement,
-    feed_checkpoint::{FeedCheckpoint, Tail},
+    feed_checkpoint::{FeedCheckpoint, Tail, VerifiedTail},
     group::Membership,
     judgement::Excerpts,
+    skipped_feed::{self, SkippedFeed, remember},
 };
 use mirror::LightFeeds;
-use protocol::{
-    evidence::{Evidence, KeyProofs},
-    feed::Head,
-    id::ActionId,
-    key::AttesterKey,
-    statement::Signed,
-};
+use protocol::{evidence::Evidence, feed::Head, id::ActionId, key::AttesterKey, statement::Signed};
 use store::Store;
-use tracing::warn;
 use trust::ledger::ActionClaim;
 
 use crate::{Event, GroupClient, Result};
@@ -45,10 +39,21 @@ pub(crate) enum Gaps {
 struct CheckpointedFeeds {
     light: Arc<LightFeeds>,
     checkpoints: Vec<FeedCheckpoint>,
+    /// The statements that this and earlier feed checkpoints have shown.
+    remembered: Vec<Signed>,
     /// The voters whose claims count as unavailable.
     doubted: Vec<AttesterKey>,
     on_missing: Box<dyn Fn(&AttesterKey) + Send + Sync>,
     gaps: Gaps,
+}
+
+fn claims_about<'s>(
+    action: &ActionId,
+    statements: impl IntoIterator<Item = &'s Signed>,
+) -> impl Iterator<Item = &'s Signed> {
+    statements.into_iter().filter(|signed| {
+        ActionClaim::from_statement(signed).is_some_and(|claim| claim.action == *action)
+    })
 }
 
 impl Excerpts for CheckpointedFeeds {
@@ -63,42 +68,40 @@ impl Excerpts for CheckpointedFeeds {
             return self.available_claims(action);
         }
 
-        for key in &self.doubted {
+        // A remembered claim may be from a fork, so it gives no vote. It may also be a dissent that
+        // an index leaves out.
+        let claims = self.light.claims(action);
+        let omitted = claims_about(action, &self.remembered)
+            .filter(|signed| claims.as_ref().is_some_and(|claims| !claims.contains(signed)));
+        let mut doubted = Vec::from_iter(omitted.map(|signed| signed.statement().attester));
+        doubted.extend(&self.doubted);
+
+        for key in &doubted {
             (self.on_missing)(key);
         }
-        let claims = self.light.claims(action);
-        if self.doubted.is_empty() { claims } else { None }
+        if doubted.is_empty() { claims } else { None }
     }
 
     fn available_claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
         let mut claims = self.light.available_claims(action).unwrap_or_default();
-        for signed in self.checkpoints.iter().flat_map(|checkpoint| &checkpoint.tail) {
-            if ActionClaim::from_statement(signed).is_some_and(|claim| claim.action == *action) {
-                claims.push(signed.clone());
-            }
-        }
+        let tails = self.checkpoints.iter().flat_map(|checkpoint| &checkpoint.tail);
+        let remembered = self.remembered.iter().filter(|_| self.gaps == Gaps::Reported);
+        claims.extend(claims_about(action, tails.chain(remembered)).cloned());
         Some(claims)
+    }
+
+    fn remembered(&self) -> Vec<&Signed> {
+        self.remembered.iter().collect()
     }
 }
 
 impl GroupClient {
-    /// Returns the feed checkpoints of some keys and their successors, unless the store has all
-    /// their entries.
-    pub(crate) fn checkpoints(
-        &self,
-        store: &Store,
-        keys: Vec<AttesterKey>,
-    ) -> Result<Vec<FeedCheckpoint>> {
-        let mut ahead = Vec::new();
-        for checkpoint in FeedCheckpoint::load_all(&self.files.directory, keys, |key| {
-            stored_successor(store, key)
-        }) {
-            let key = checkpoint.head().attester();
-            if checkpoint.head().len() > store.head(&key)?.len() && is_sound(store, &key)? {
-                ahead.push(checkpoint);
-            }
-        }
-        Ok(ahead)
+    /// Returns the keys of the roster, and those of the former members that the agreed version has.
+    fn followed_keys(&self, group: &Membership) -> Result<BTreeSet<AttesterKey>> {
+        let agreement = Agreement::read(&self.files.directory, &group.chain)?;
+        let mut keys = agreement.awaited_members(&group.chain);
+        keys.extend(self.roster_in(Some(group))?.iter().map(|(_, voter)| voter.key));
+        Ok(keys)
     }
 
     /// Returns all that this machine knows of feeds beyond the store, or `None` without a group or a link.
@@ -115,89 +118,119 @@ impl GroupClient {
             light = self.muted().load_light_feeds(store, None)?;
         }
 
-        let roster = self.roster_in(Some(group))?;
-        let mut checkpoints =
-            self.checkpoints(store, roster.iter().map(|(_, voter)| voter.key).collect())?;
         let indexed = Vec::from_iter(light.feeds().into_iter().map(|(head, _)| head));
-        checkpoints.retain(|checkpoint| {
-            let own = checkpoint.head();
-            !indexed.iter().any(|head| head.attester() == own.attester() && head.len() >= own.len())
-        });
+        let mut checkpoints = Vec::new();
+        let mut remembered = Vec::new();
+        for (key, feed) in skipped_feed::load_all(store, self.followed_keys(group)?)? {
+            remembered.extend(feed.known.statements().cloned());
+            let len = feed.covered_len();
+            if !indexed.iter().any(|head| head.attester() == key && head.len() >= len) {
+                checkpoints.extend(feed.checkpoint);
+            }
+        }
         let doubted = checkpoints.iter().map(|checkpoint| checkpoint.head().attester()).collect();
 
-        // A former member may have approved its own removal.
-        let former =
-            Agreement::read(&self.files.directory, &group.chain)?.awaited_members(&group.chain);
-        checkpoints.extend(self.checkpoints(store, former.into_iter().collect())?);
-
+        let roster = self.roster_in(Some(group))?;
         let observer = self.observer.clone();
         let on_missing = Box::new(move |key: &AttesterKey| {
             observer.notify(Event::VotesUnavailable { key, name: roster.name_of(key) });
         });
-        Ok(Some(Arc::new(CheckpointedFeeds { light, checkpoints, doubted, on_missing, gaps })))
+        let feeds = CheckpointedFeeds { light, checkpoints, remembered, doubted, on_missing, gaps };
+        Ok(Some(Arc::new(feeds)))
     }
 
-    /// Saves the longest valid one of each feed's tails, with its report.
+    /// Compares the remembered statements with the entries that have reached the store since.
+    pub(crate) fn settle_remembered(&self, store: &Store, group: &Membership) -> Result<()> {
+        for key in skipped_feed::load_all(store, self.followed_keys(group)?)?.keys() {
+            remember(store, key, [])?;
+        }
+        Ok(())
+    }
+
+    /// Saves the valid one of each feed's tails that ends latest, with its report.
     pub(crate) fn keep_checkpoints(&self, store: &Arc<Store>, tails: &[Tail]) -> Result<Coverage> {
+        let keys = BTreeSet::from_iter(tails.iter().map(|tail| tail.key));
+        let successors = || -> Result<Vec<_>> {
+            keys.iter().map(|key| Ok(SkippedFeed::load(store, key)?.successor(store)?)).collect()
+        };
+        let known_successors = successors()?;
+        let has_rival = self.remember_successions(store, tails)?;
+
         let mut verified = Vec::from_iter(tails.iter().filter_map(Tail::verify));
         verified.sort_by_key(|tail| std::cmp::Reverse(tail.head().len()));
         // Requesting all reports together takes only one round trip.
         self.pages(store)
             .load(&Vec::from_iter(BTreeSet::from_iter(verified.iter().map(|tail| tail.page()))));
-
-        let mut has_new_successor = false;
         for tail in verified {
-            let key = tail.head().attester();
-            let known = FeedCheckpoint::load(&self.files.directory, &key);
-            if let Some(fork) = known.as_ref().and_then(|known| tail.contradiction(&known.tail)) {
-                store.ingest([Evidence::Equivocation(fork)])?;
-            }
-            if known.is_some_and(|known| known.head().len() >= tail.head().len()) {
-                continue;
-            }
-
-            let page = self.offline().pages(store).load(&[tail.page()]).pop().flatten();
-            if let Some(checkpoint) = page.and_then(|archive| tail.complete(&archive)) {
-                checkpoint.save(&self.files.directory)?;
-                if checkpoint.successor().is_some() {
-                    has_new_successor = true;
-                }
-            }
+            self.keep_checkpoint(store, tail)?;
         }
-        if has_new_successor {
+
+        if has_rival {
+            return Ok(Coverage::Insufficient);
+        }
+        if successors()? != known_successors {
             return Ok(Coverage::NewSuccessor);
         }
 
         let mut coverage = Coverage::WholeFeeds;
-        for Tail { key, len, .. } in tails {
-            if store.head(key)?.len() >= *len {
-                continue;
-            }
-            let checkpointed = FeedCheckpoint::load(&self.files.directory, key)
-                .map_or(0, |checkpoint| checkpoint.head().len());
-            if checkpointed < *len || !is_sound(store, key)? {
+        for key in keys {
+            let feed = SkippedFeed::load(store, &key)?;
+            let announced = tails.iter().filter(|tail| tail.key == key).map(|tail| tail.len);
+            let len = feed.bounded(announced.fold(feed.known.proven_len(), u64::max));
+            if feed.covered_len() < len {
                 return Ok(Coverage::Insufficient);
             }
-            coverage = Coverage::Checkpoints;
+            if feed.stored.len() < len {
+                coverage = Coverage::Checkpoints;
+            }
         }
         Ok(coverage)
     }
-}
 
-/// Returns `false` if a thief may have signed a key's report, which could then invent early entries.
-fn is_sound(store: &Store, key: &AttesterKey) -> Result<bool> {
-    let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
-    Ok(proofs.revoked_since.is_none() && !proofs.has_equivocated)
-}
-
-/// Returns the successor that a key's stored feed names.
-fn stored_successor(store: &Store, key: &AttesterKey) -> Option<AttesterKey> {
-    match attest::key_status(store, key) {
-        Ok(status) => status.successor(),
-        // The key's feed checkpoint may still name the successor.
-        Err(error) => {
-            warn!(%key, %error, "cannot read the status of a key");
-            None
+    /// Remembers the successions in the tails and in the indexes of their feeds. Returns `true` if
+    /// one differs from that in the store, which may then have a thief's copy.
+    fn remember_successions(&self, store: &Store, tails: &[Tail]) -> Result<bool> {
+        let mut has_rival = false;
+        for tail in tails {
+            let Some(succession) = tail.succession() else { continue };
+            let stored = store.head(&tail.key)?;
+            has_rival |= stored.has_ended() && stored.last() != succession.id();
+            remember(store, &tail.key, [&succession])?;
         }
+
+        for (head, others) in self.muted().load_light_feeds(store, None)?.feeds() {
+            if tails.iter().any(|tail| tail.key == head.attester()) {
+                remember(store, &head.attester(), others)?;
+            }
+        }
+        Ok(has_rival)
+    }
+
+    fn keep_checkpoint(&self, store: &Arc<Store>, tail: VerifiedTail) -> Result<()> {
+        let key = tail.head().attester();
+        let feed = SkippedFeed::load(store, &key)?;
+        if let Some(saved) = &feed.checkpoint
+            && let Some(fork) = tail.contradiction(&saved.tail)
+        {
+            store.ingest([Evidence::Equivocation(fork)])?;
+        }
+        if !feed.is_extended_by(&tail.head()) {
+            return Ok(());
+        }
+
+        // A dissent in the tail is known, even if the report never arrives.
+        remember(store, &key, feed.known.statements().chain(tail.entries()))?;
+        let page = self.offline().pages(store).load(&[tail.page()]).pop().flatten();
+        let Some(checkpoint) = page.and_then(|archive| tail.complete(&archive)) else {
+            return Ok(());
+        };
+
+        remember(store, &key, &checkpoint.others)?;
+        self.remember_disputes(feed.checkpoint.iter().map(|replaced| &replaced.report))?;
+        // The report may have revealed a succession before it.
+        if SkippedFeed::load(store, &key)?.is_extended_by(&checkpoint.head()) {
+            checkpoint.save(store.home())?;
+        }
+        Ok(())
     }
 }

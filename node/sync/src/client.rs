@@ -54,6 +54,9 @@ pub struct Terms {
     /// `true` if the client judges for the group. Each user then applies the rule that they have
     /// agreed to, so this machine's does not matter.
     pub is_for_others: bool,
+    /// `true` if a set needs no acknowledgements, because the machine builds it from its source or
+    /// for others.
+    pub takes_due_set: bool,
     pub author: Option<Author>,
     /// The keys from files that have signed this store's builds.
     pub own_signers: BTreeSet<AttesterKey>,

@@ -65,3 +65,14 @@ impl From<UpdateError> for Error {
         }
     }
 }
+
+impl From<attest::skipped_feed::RememberError> for Error {
+    fn from(error: attest::skipped_feed::RememberError) -> Self {
+        use attest::skipped_feed::RememberError;
+
+        match error {
+            RememberError::Io(error) => error.into(),
+            RememberError::Ingest(error) => error.into(),
+        }
+    }
+}

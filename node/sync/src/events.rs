@@ -36,6 +36,7 @@ pub enum Event<'e> {
     /// These peers are not connected. Each has its id, and its owner's name if that is known.
     PeersDown(&'e [String]),
     NoNodeAnswers,
+    HeldSet(&'e crate::HeldSet),
     /// The first fault of a mirror in one refresh.
     Mirror(&'e Fault),
     WaitingForMirror(&'e Address),

@@ -2,6 +2,7 @@
 
 use attest::{
     agreement::Agreement,
+    confirmed_sets,
     group::Membership,
     group_settings::LocalGroupSettings,
     judgement::TrustStateError,
@@ -59,7 +60,8 @@ impl JoinPlan {
         self.chosen.as_ref().unwrap_or(self.document())
     }
 
-    /// Makes a store that has already joined adopt the versions, and keep its agreed rule.
+    /// Adopts the versions without the user's approval. A store that has already joined keeps its
+    /// agreed rule.
     #[must_use]
     pub fn without_agreeing(self) -> Self {
         Self { chosen: None, ..self }
@@ -186,7 +188,8 @@ impl GroupClient {
         let JoinPlan { before, mut after, chosen, nodes, ends_split, .. } = plan;
         after.forget_removed_address();
         let directory = &self.files.directory;
-        let first = after.chain.current().first();
+        let chain = after.chain.clone();
+        let first = chain.current().first();
 
         // The store has lost the file of a private group. Its builds must not reach the new group.
         if before.is_none()
@@ -207,7 +210,7 @@ impl GroupClient {
                 }
                 Agreement::keep(directory, &stored.chain)?;
             } else {
-                Agreement::begin(directory, &after.chain)?;
+                Agreement::begin(directory, &after.chain, chosen.is_some())?;
             }
 
             if ends_split && let Some(chosen) = &chosen {
@@ -224,6 +227,7 @@ impl GroupClient {
         }
         if let Some(chosen) = &chosen {
             self.files.agree(chosen)?;
+            confirmed_sets::change(directory, &chain, |sets| sets.choose(&chain, chosen))?;
         }
         if !nodes.is_empty() {
             LocalGroupSettings::change(directory, |settings| settings.nodes.clone_from(&nodes))?;
@@ -244,7 +248,7 @@ impl GroupClient {
         local::cache::remove(&self.files.splits_file().0)?;
         local::cache::remove(&AdmissionFile::new(directory).0.0)?;
         local::cache::remove(RetentionMarks::new(&self.files.home).path())?;
-        local::cache::remove(&attest::feed_checkpoint::directory(directory))?;
+        local::cache::remove(&attest::feed_checkpoint::directory(&self.files.home))?;
         if self.files.group_file().path().exists() {
             local::cache::remove(&net::book::file(directory).0)?;
         }
@@ -252,6 +256,7 @@ impl GroupClient {
         let removed = std::fs::remove_file(self.files.group_file().path());
         // This comes last, because a group without an agreement has the rule of its last version.
         local::cache::remove(&Agreement::path(directory))?;
+        local::cache::remove(&confirmed_sets::path(directory))?;
         match removed {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Err(Error::NoGroup),
             result => Ok(result?),

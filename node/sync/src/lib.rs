@@ -15,6 +15,8 @@ mod agreement;
 pub mod catalogue;
 mod checkpoints;
 mod client;
+mod confirmation;
+mod disputes;
 mod downloads;
 mod error;
 mod events;
@@ -35,8 +37,9 @@ mod voters;
 
 #[doc(hidden)]
 pub use self::{
-    agreement::OpenChange,
+    agreement::{MissingApprovals, OpenChange},
     client::{Author, GroupClient, Settings, Terms},
+    confirmation::{HeldSet, Outstanding},
     downloads::Connection,
     error::{Error, Result},
     events::{Cancellation, Event, Observer},

@@ -51,6 +51,10 @@ impl GroupClient {
             result => result?,
         }
 
+        if depth == Depth::Reports && self.passes_over_replaced_set()? {
+            _ = self.load(store, Depth::Votes)?;
+        }
+
         let current = self.files.document()?.map(|current| current.id());
         Ok(News { replaced: before.filter(|before| Some(before.id()) != current) })
     }
@@ -136,18 +140,26 @@ impl GroupClient {
         self.record_news(store)
     }
 
-    /// Updates the admitted nodes and the agreed rule from the members' new statements.
+    /// Updates the admitted nodes, the agreed rule and the confirmed sets from the members' new
+    /// statements.
     fn record_news(&self, store: &Arc<Store>) -> Result<()> {
-        let Some((mut standing, membership)) = self.standing(store)?.zip(self.files.membership()?)
-        else {
-            return Ok(());
-        };
-
+        let Some(group) = self.files.membership()? else { return Ok(()) };
+        self.settle_remembered(store, &group)?;
+        let mut standing = self.standing_in(&group, store)?;
         self.record_admission(&standing)?;
-        if self.advance_agreement(&standing.trust, &membership.chain)? {
-            standing = self.standing(store)?.unwrap_or(standing);
+        self.forget_ended_disputes(store, &group, &standing.trust)?;
+
+        // The old members may have acknowledged a set before they have approved their successors.
+        self.confirm_sets(&standing.trust, &group.chain)?;
+        if self.advance_agreement(&standing.trust, &group.chain)? {
+            standing = self.standing_in(&group, store)?;
+            self.confirm_sets(&standing.trust, &group.chain)?;
         }
+
         self.notify(Event::Standing(&standing));
+        if let Some(held) = self.held_set(&standing.trust)? {
+            self.notify(Event::HeldSet(&held));
+        }
         Ok(())
     }
 

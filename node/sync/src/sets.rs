@@ -2,13 +2,17 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use attest::{confirmed_sets, group::Membership};
 use protocol::id::{GroupId, NarHash};
 use serde::{Deserialize, Serialize};
 use store::Store;
-use trust::group::{Acknowledgement, Document, PackageSet};
+use trust::group::{
+    Acknowledgement, Document, PackageSet,
+    sets::{Listing, Timeline},
+};
 
 use crate::{
-    Connection, GroupClient, Result,
+    Connection, Depth, GroupClient, Result,
     refresh::versions::{self, Sources},
 };
 
@@ -32,8 +36,14 @@ impl From<&Document> for Summary {
     }
 }
 
-/// The sets that users take or have taken, newest first. A set that is waiting, or that the admins
-/// have withdrawn while it was waiting, is left out.
+/// A set, with the number of a version that lists it.
+struct ListedSet {
+    number: u64,
+    set: PackageSet,
+}
+
+/// The sets that have come due, newest first. A set that is waiting, or that the admins have
+/// replaced while it was waiting, is left out.
 pub struct DeliveredSets<'c> {
     client: &'c GroupClient,
     /// `None` if no version may be downloaded.
@@ -42,11 +52,15 @@ pub struct DeliveredSets<'c> {
     adopted: Vec<Summary>,
     /// The version before the last one that was read.
     previous: Option<Acknowledgement>,
-    /// The time until which the sets of the next version to be read could come into use.
-    until: u64,
+    timeline: Timeline,
     /// The sets of the versions read that are still to be returned, oldest first.
-    pending: Vec<PackageSet>,
+    pending: Vec<ListedSet>,
+    /// `false` if the sets that this machine must not take are returned too.
+    is_for_use: bool,
+    /// The only set that the caller wants.
+    wanted: Option<NarHash>,
     seen: BTreeSet<NarHash>,
+    withdrawn: BTreeSet<NarHash>,
     downloads_left: usize,
     /// The sets of each version that was read, newest first.
     history: Vec<Vec<PackageSet>>,
@@ -55,13 +69,19 @@ pub struct DeliveredSets<'c> {
 }
 
 impl GroupClient {
-    /// Returns the delivered sets that this machine knows without asking anyone.
+    /// Returns the delivered sets that this machine knows without asking anyone. Some user may
+    /// have each of them.
     pub fn known_sets(&self) -> Result<Vec<PackageSet>> {
-        let mut sets = DeliveredSets::new(self, None)?;
+        let mut sets = DeliveredSets { is_for_use: false, ..DeliveredSets::new(self, None)? };
         std::iter::from_fn(|| sets.next_set().transpose()).collect()
     }
 
-    /// Returns all delivered sets. Versions from before the store has joined are downloaded by
+    /// Like [`GroupClient::delivered_sets`], without asking anyone.
+    pub fn usable_sets(&self) -> Result<DeliveredSets<'_>> {
+        DeliveredSets::new(self, None)
+    }
+
+    /// Returns all delivered sets that this machine may take. Versions from before the store has joined are downloaded by
     /// their hashes when they are needed.
     pub fn delivered_sets(&self, store: &Arc<Store>) -> Result<DeliveredSets<'_>> {
         DeliveredSets::new(self, Some(store.clone()))
@@ -86,9 +106,12 @@ impl<'c> DeliveredSets<'c> {
             store,
             adopted: adopted.collect(),
             previous: None,
-            until: attest::now(),
+            timeline: Timeline::new(attest::now()),
+            is_for_use: true,
+            wanted: None,
             pending: Vec::new(),
             seen: BTreeSet::new(),
+            withdrawn: client.files.withdrawn_sets()?,
             downloads_left: versions::DOWNLOADS_MAX,
             history: Vec::new(),
             sources: None,
@@ -96,11 +119,21 @@ impl<'c> DeliveredSets<'c> {
         })
     }
 
+    /// Skips all other sets, whose acknowledgements then need no download.
+    #[must_use]
+    pub fn only(self, wanted: NarHash) -> Self {
+        Self { wanted: Some(wanted), ..self }
+    }
+
     /// Returns the next set. Asks the mirrors and the nodes only if the store knows no further one.
     pub fn next_set(&mut self) -> Result<Option<PackageSet>> {
         loop {
-            while let Some(set) = self.pending.pop() {
-                if self.seen.insert(set.nar) {
+            while let Some(ListedSet { number, set }) = self.pending.pop() {
+                if self.wanted.is_none_or(|wanted| wanted == set.nar)
+                    && !self.seen.contains(&set.nar)
+                    && self.may_be_taken(number, &set)?
+                {
+                    self.seen.insert(set.nar);
                     return Ok(Some(set));
                 }
             }
@@ -108,6 +141,35 @@ impl<'c> DeliveredSets<'c> {
                 return Ok(None);
             }
         }
+    }
+
+    /// Returns `false` for a set that is withdrawn, or that this machine needs to see confirmed.
+    fn may_be_taken(&self, number: u64, set: &PackageSet) -> Result<bool> {
+        let client = self.client;
+        let Some(Membership { chain, .. }) = client.files.membership()? else { return Ok(true) };
+        if !self.is_for_use {
+            return Ok(true);
+        }
+        if self.withdrawn.contains(&set.nar) {
+            return Ok(false);
+        }
+
+        let is_confirmed = || -> Result<bool> {
+            Ok(confirmed_sets::read(&client.files.directory, &chain)?
+                .has(&chain, Listing::new(number, set)))
+        };
+        if is_confirmed()? || !client.awaits_confirmation(&chain)? {
+            return Ok(true);
+        }
+
+        // A report repeats only a member's last acknowledgement.
+        let is_replaced = !chain.current().terms().packages.contains(set);
+        if let Some(store) = self.store.as_ref().filter(|_| is_replaced)
+            && client.state.last().is_some()
+        {
+            _ = client.load(store, Depth::Votes)?;
+        }
+        is_confirmed()
     }
 
     /// Returns `true` if the admins have skipped or shortened the delay of a set from
@@ -128,17 +190,12 @@ impl<'c> DeliveredSets<'c> {
             (None, Some(previous)) => self.earlier_version(previous)?,
             (adopted, _) => adopted,
         };
-        let Some(Summary { number, previous, mut packages }) = version else { return Ok(false) };
+        let Some(Summary { number, previous, packages }) = version else { return Ok(false) };
 
         self.previous = previous.map(|id| Acknowledgement { number: number - 1, id });
-        self.history.push(packages.clone());
-
-        // If the version was replaced while its second set was still waiting, users never got that
-        // set.
-        let was_last_used = packages.last().is_some_and(|set| set.from <= self.until);
-        packages.truncate(if was_last_used { 2 } else { 1 });
-        self.until = packages.first().map_or(0, |first| first.from).min(attest::now());
-        self.pending.splice(..0, packages);
+        let due = self.timeline.step_back(&packages).iter();
+        self.pending.splice(..0, due.map(|set| ListedSet { number, set: set.clone() }));
+        self.history.push(packages);
         Ok(true)
     }
 

@@ -104,7 +104,9 @@ fn count_members(root: &Path, store: &Arc<Store>, chosen: Document) -> String {
     let (cache, group) = (Cache::new(store.home()), chain.current());
     let trust = TrustState::new(store.clone(), group.members().clone(), None, None).unwrap();
 
-    let agreed = trust.last_agreed(&chain, &chain.versions()[0], &cache).unwrap();
+    let link = &chain.versions()[0];
+    let approvals = trust.group_statements(&chain, link, &cache).unwrap().approvals;
+    let agreed = chain.last_agreed(link, &approvals, trust.key_statuses(), node::attest::now());
     let tags = trust.member_nodes(group, &cache).unwrap().into_values();
     let nodes = tags.filter(|tag| *tag == group.node_tag(&[3; 32])).count();
     format!("ok\nagreed {}\nnodes {nodes}", agreed.terms().number)

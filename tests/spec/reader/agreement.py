@@ -83,19 +83,27 @@ class History:
                 agreed = run[-1]
         return agreed
 
+    def listing(self, package_set: Json) -> list[Version]:
+        """Returns the consecutive versions that list a set, around the one from which `package_set` is taken."""
+        runs = [list(run) for has, run in groupby(self.chain, lambda group: lists(group, package_set)) if has]
+        if misread("a set that returns stays confirmed"):
+            return [group for run in runs for group in run]
+        return next(run for run in runs if any(own is package_set for group in run for own in group.terms["packages"]))
+
     def is_confirmed(self, package_set: Json) -> bool:
-        if lists(self.chain[0], package_set) or misread("sets need no confirmation"):
+        listing = self.listing(package_set)
+        if listing[0] is self.chain[0] or misread("sets need no confirmation"):
             return True
-        is_any = misread("acknowledgements of any version confirm")
-        listing = [group for group in self.chain[1:] if lists(group, package_set) or is_any]
+        if misread("acknowledgements of any version confirm"):
+            listing = self.chain[1:]
         judge = self.chain[-1] if misread("the current members confirm") else self.agreed()
         choices = [[group] for group in listing] if misread("acknowledgements of one version") else [listing]
         return any(self.is_quorum(judge, self.signers("group", versions)) for versions in choices)
 
     def unconfirming(self, package_set: Json) -> list[str]:
-        """Returns the agreed members that have acknowledged no version with that set."""
+        """Returns the agreed members that have acknowledged no version of that set's listing."""
         agreed = self.agreed()
-        keys = self.signers("group", [group for group in self.chain if lists(group, package_set)])
+        keys = self.signers("group", self.listing(package_set))
         confirming = {owner[0] for key, owner in self.voters(agreed).owner.items() if key in keys}
         return sorted(Roster(agreed.terms["roster"]).keys.keys() - confirming)
 

@@ -381,6 +381,10 @@ def confirmed_sets() -> None:
     story.case("ok_set_of_middle_version", a, b, output=NEXT_OUT)
     story.case("ok_earlier_acknowledgement_in_whole_feed", a, feeds=[b.acknowledge(3).report()], output=NEXT_OUT)
 
+    story = Story("ab", 2).version(sets=[NEXT_SET]).version(sets=[SET])
+    story.case("ok_returning_set_unacknowledged", *acknowledging(story, a=2, b=2), output=NEXT_OUT)
+    story.case("ok_returning_set_acknowledged", *acknowledging(story, a=3, b=3))
+
     story = Story(sets=[SET, NEXT_SET | {"from": 1}]).version(sets=[THIRD_SET])
     story.case("ok_earlier_second_set_never_due", *acknowledging(story, a=1))
 

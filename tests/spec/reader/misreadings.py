@@ -114,6 +114,7 @@ MISREADINGS = {
     "feeds of the last members only": "24.6",
     "sets need no confirmation": "24.8",
     "sets are the same by their `nar`": "24.8",
+    "a set that returns stays confirmed": "24.8",
     "the current members confirm": "24.8",
     "acknowledgements of any version confirm": "24.8",
     "acknowledgements of one version": "24.8",

@@ -7,22 +7,20 @@ use std::collections::BTreeSet;
 
 use protocol::{key::AttesterKey, name::Name};
 
-use super::{Acknowledgement, Chain, Document};
+use super::{Acknowledgement, Chain, Document, quorum::Quorum};
 use crate::{
     key_status::KeyStatuses,
-    ledger::Voters,
-    policy::Policy,
     roster::{Attester, Roster},
 };
 
-/// A statement in which a member approves the rule of a version.
+/// A statement in which a member approves the rule of a version, or acknowledges a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Approval {
     /// The key that has signed the statement.
     pub key: AttesterKey,
     /// Sequence number of the statement.
     pub seq: u64,
-    /// The approved version.
+    /// The version that the statement names.
     pub version: Acknowledgement,
 }
 
@@ -53,7 +51,9 @@ impl Document {
 impl Chain {
     /// Returns a version, if this chain has it.
     pub fn find(&self, version: &Acknowledgement) -> Option<&Document> {
-        self.versions().iter().find(|known| known.acknowledgement() == *version)
+        let position = version.number.checked_sub(self.versions()[0].terms().number)?;
+        let known = self.versions().get(usize::try_from(position).ok()?)?;
+        (known.id() == version.id).then_some(known)
     }
 
     /// Returns the last version whose rule is agreed, given that the rule of `agreed` is.
@@ -67,8 +67,9 @@ impl Chain {
         // While members review a change, the admins may publish further sets under the same rule.
         for run in self.since(agreed).chunk_by(Document::has_same_rule) {
             let last = run.last().expect("a chunk is not empty");
-            let of_run = approvals.iter().filter(|approval| approval.is_about_any(run));
-            if last.has_same_rule(agreed) || is_quorum(agreed, of_run, statuses, now) {
+            if last.has_same_rule(agreed)
+                || missing_approvals(agreed, run, approvals, statuses, now).is_none()
+            {
                 agreed = last;
             }
         }
@@ -97,20 +98,15 @@ impl Chain {
     }
 }
 
-/// Returns `true` if the valid ones of these approvals satisfy the rule of `agreed`.
-fn is_quorum<'a>(
+/// Returns the members of `agreed` that have approved no version of `run`, unless the others are a
+/// quorum.
+pub fn missing_approvals(
     agreed: &Document,
-    approvals: impl Iterator<Item = &'a Approval>,
+    run: &[Document],
+    approvals: &[Approval],
     statuses: &KeyStatuses,
     now: u64,
-) -> bool {
-    let voters = Voters::new(agreed.members(), None, statuses, now);
-    let approvers = approvals
-        .filter(|approval| approval.is_valid(statuses))
-        .filter_map(|approval| voters.name_of(&approval.key))
-        .filter(|name| !voters.ineligible().contains_key(*name))
-        .collect();
-
-    Policy::compile(&agreed.terms().policy, agreed.members(), now)
-        .is_ok_and(|policy| policy.is_met_by(&approvers))
+) -> Option<Vec<Name>> {
+    let valid = approvals.iter().filter(|one| one.is_about_any(run) && one.is_valid(statuses));
+    Quorum::new(agreed, statuses, now).missing(valid.map(|approval| approval.key))
 }

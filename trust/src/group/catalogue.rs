@@ -35,7 +35,7 @@ pub struct Offer {
     /// `true` if the members build the attribute, with all packages below it.
     #[serde(rename = "built", skip_serializing_if = "std::ops::Not::not")]
     pub is_built: bool,
-    /// The package for which this name is an alias.
+    /// The package for which this name is an alias. Only catalogues of Assize 0.6.0 have this field.
     #[serde(rename = "sameAs", skip_serializing_if = "Option::is_none")]
     pub same_as: Option<String>,
     /// The version, unless only a build can reveal it.
@@ -50,6 +50,16 @@ pub struct Offer {
     /// Further texts for people, such as the licence. They decide nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub about: Option<Value>,
+}
+
+/// The field of [`Offer::about`] with the package for which a name is an alias.
+pub const ALIAS_OF: &str = "aliasOf";
+
+impl Offer {
+    /// Returns the package for which the admins call this name an alias. That is only for display.
+    pub fn alias_of(&self) -> Option<&str> {
+        self.same_as.as_deref().or_else(|| self.about.as_ref()?[ALIAS_OF].as_str())
+    }
 }
 
 impl Catalogue {

@@ -12,7 +12,7 @@ use super::{Document, GroupError};
 pub struct Chain(Arc<Vec<Document>>);
 
 /// A member's statement that it has adopted a version. Later versions are greater.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Acknowledgement {
     /// The number of the version.
     pub number: u64,

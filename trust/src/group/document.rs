@@ -145,6 +145,12 @@ impl Document {
         Ok(())
     }
 
+    /// Returns `true` if this copy has the signature of a key.
+    #[doc(hidden)]
+    pub fn is_signed_by(&self, key: &AttesterKey) -> bool {
+        self.signatures.contains_key(key)
+    }
+
     /// Adds the signatures of another copy of this version.
     #[must_use]
     pub fn with_signatures_of(mut self, copy: &Self) -> Self {
@@ -187,7 +193,7 @@ impl Document {
         keys.iter().find_map(|key| self.members.name_of(key))
     }
 
-    /// Returns the set that users take at `now`.
+    /// Returns the set that is due at `now`.
     pub fn packages(&self, now: u64) -> &PackageSet {
         let sets = &self.terms.packages;
         sets.iter().rfind(|set| set.from <= now).unwrap_or(&sets[0])

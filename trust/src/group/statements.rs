@@ -10,6 +10,23 @@ const ACKNOWLEDGEMENT: &str = "group";
 const APPROVAL: &str = "agree";
 const NODE: &str = "node";
 
+/// The number of characters of a group's id in the name of a statement.
+const ID_CHARS: usize = 16;
+
+/// The name of the releases that sign an index (SPEC §25.5).
+pub const CHECKPOINT: &str = "assize-feed-index";
+
+/// Returns `true` if a release with this name would be another kind of statement, in any group.
+pub fn is_reserved(name: &Name) -> bool {
+    let is_base32 = |byte: u8| matches!(byte, b'a'..=b'z' | b'2'..=b'7');
+    let is_about_group = name.as_str().split_once('-').is_some_and(|(kind, id)| {
+        [ACKNOWLEDGEMENT, APPROVAL, NODE].contains(&kind)
+            && id.len() == ID_CHARS
+            && id.bytes().all(is_base32)
+    });
+    is_about_group || [CHECKPOINT, crate::results::STATEMENT].contains(&name.as_str())
+}
+
 impl Document {
     /// Returns the number and the hash of this version.
     pub fn acknowledgement(&self) -> Acknowledgement {
@@ -32,7 +49,8 @@ impl Document {
     }
 
     fn statement_name(&self, kind: &str) -> Name {
-        Name::new(format!("{kind}-{:.16}", bare(&self.first()))).expect("base32 is valid in a name")
+        Name::new(format!("{kind}-{:.ID_CHARS$}", bare(&self.first())))
+            .expect("base32 is valid in a name")
     }
 
     fn statement(&self, kind: &str, description: String) -> Body {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use protocol::{key::AttesterKey, name::Name};
 
-use super::{Agreement, PackagePolicy, Policy, PolicySection, RuleSource, Voter};
+use super::{Agreement, Dissent, PackagePolicy, Policy, PolicySection, RuleSource, Voter};
 use crate::ledger::Voters;
 
 /// A policy over the members of an earlier version.
@@ -39,7 +39,7 @@ impl Agreed {
 #[doc(hidden)]
 impl Policy {
     /// Makes this policy accept only outputs that also meet the rules of `agreed`. `earlier` are the voters of `agreed`,
-    /// and `current` those of this policy. A former member's vote counts for neither.
+    /// and `current` those of this policy. A former member's vote supports neither.
     #[must_use]
     pub fn with_agreed(self, mut agreed: Self, earlier: &Voters, current: &Voters) -> Self {
         let mut seats = Vec::new();
@@ -73,6 +73,18 @@ impl Policy {
                 present.contains(&voter.position) || voter.position == policy.voters.own_position();
             counts.then_some(Agreement::OnAnyPlatform)
         })
+    }
+
+    /// Returns `true` if a dissent can stop some package, under this policy or the agreed one.
+    pub fn may_hold(&self) -> bool {
+        self.package_policies().any(|part| part.dissent() == Dissent::Hold)
+            || self.agreed.as_ref().is_some_and(|agreed| agreed.policy.may_hold())
+    }
+
+    /// Returns `true` if both this policy and the agreed one ignore dissent about a package.
+    pub fn ignores_dissent(&self, package: &Name) -> bool {
+        self.for_package(package).dissent() == Dissent::Ignore
+            && self.agreed.as_ref().is_none_or(|agreed| agreed.policy.ignores_dissent(package))
     }
 
     /// Returns `true` if these voters satisfy the general rule and that of each override.

@@ -23,8 +23,6 @@ pub struct SignedTable<'t> {
 
 /// Everything that the admins and the members have signed about a name.
 pub struct Found {
-    /// The name of the entries, which differs from the requested one if that is an alias.
-    pub name: String,
     /// The entry in the catalogue.
     pub offer: Offer,
     /// The entries in the members' tables.
@@ -60,7 +58,7 @@ impl<'c> Verifier<'c> {
         Ok(supports)
     }
 
-    /// Looks up a name, or an alias. `load` should remember its pages, because it gets each request twice.
+    /// Looks up a name. `load` should remember its pages, because it gets each request twice.
     pub fn find(self, load: Load<'_>, set: &PackageSet, name: &str) -> Result<Found, Doubt> {
         self.check()?;
         let catalogue = set.catalogue().ok_or(Doubt::Catalogue)?.page();
@@ -68,11 +66,9 @@ impl<'c> Verifier<'c> {
         let firsts = self.tables(set.nar).map(|table| table.first).chain([catalogue]);
         table::find(load, &Vec::from_iter(firsts.map(|first| (first, name))));
 
-        let name = find_offer(load, catalogue, name)?.same_as.unwrap_or_else(|| name.into());
         Ok(Found {
-            offer: find_offer(load, catalogue, &name)?,
-            supports: self.supports(load, set.nar, &name)?,
-            name,
+            offer: find_offer(load, catalogue, name)?,
+            supports: self.supports(load, set.nar, name)?,
         })
     }
 }

@@ -3,7 +3,7 @@
 //! Entries only ever accept a package about which nobody disagrees. Everything else is a [`Doubt`],
 //! and is left to `resolve.rs`, which knows what a dissent means under the user's policy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{id::ActionId, key::AttesterKey, name::Name, output::Output};
 use serde::{Deserialize, Serialize};
@@ -44,7 +44,7 @@ pub struct Support {
 /// The reason why only the whole graph can decide about a package.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Doubt {
-    /// The policy asks more of some steps than an entry shows.
+    /// The policy asks more of some steps than an entry shows, or heeds a builder without reports.
     Policy,
     /// A report or a page is unavailable, and may have a dissent.
     Withheld,
@@ -65,6 +65,8 @@ pub enum Doubt {
 pub struct Verifier<'c> {
     /// The last report of each member that has signed one.
     pub signatures: &'c [Signature],
+    /// The actions that earlier reports have listed as disputed.
+    pub disputed: &'c BTreeSet<ActionId>,
     /// The voters.
     pub voters: &'c Voters,
     /// The evidence against keys.
@@ -105,7 +107,8 @@ impl Support {
 impl Verifier<'_> {
     /// Fails if no entry can be relied on, whatever its name.
     pub fn check(&self) -> Result<(), Doubt> {
-        if !self.policy.is_uniform() {
+        // A member whose removal is not agreed can dissent, but signs no further report.
+        if !self.policy.is_uniform() || !self.voters.removed_keys().is_empty() {
             return Err(Doubt::Policy);
         }
 
@@ -128,10 +131,11 @@ impl Verifier<'_> {
         Ok(details)
     }
 
-    /// Returns `true` if a report says that builders disagree about an action.
+    /// Returns `true` if a report has said that builders disagree about an action.
     pub fn is_disputed(&self, action: &ActionId) -> bool {
         let reports = self.signatures.iter().flat_map(|signature| &signature.report);
-        reports.flat_map(|report| &report.disputed).any(|actions| actions.contains(action))
+        let listed = reports.flat_map(|report| &report.disputed);
+        listed.chain([self.disputed]).any(|actions| actions.contains(action))
     }
 
     /// Returns the verdict on the last step of a package, by the entries that still stand.
@@ -157,7 +161,9 @@ impl Verifier<'_> {
         // A fetch must be checked against its hash, which only the set has.
         let last = details.steps.last().filter(|last| !last.is_fetch).ok_or(Doubt::Catalogue)?;
         let package = &details.package;
+        // Only the admins have signed an alias in the catalogue.
         if !offer.is_package
+            || offer.same_as.is_some()
             || offer.version.is_some() && offer.version != package.version
             || !package.access.iter().all(|permission| offer.access.contains(permission))
         {

@@ -303,6 +303,7 @@ impl History {
         let statuses = evidence.iter().collect();
         let verifier = Verifier {
             signatures: &signatures,
+            disputed: &Default::default(),
             voters: &voters(&statuses),
             statuses: &statuses,
             policy,

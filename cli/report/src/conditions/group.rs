@@ -13,7 +13,11 @@ use store::Store;
 use trust::{date::Day, group::Document, policy::Policy};
 
 use super::kinds::{Condition, Kind};
-use crate::{agreement, exit::CliError, output};
+use crate::{
+    agreement::{self, Awaited},
+    exit::CliError,
+    output,
+};
 
 /// Time before a document's end from which operators are warned. Several admins may have to sign.
 const EXPIRY_NOTICE: Duration = Duration::from_hours(45 * 24);
@@ -58,6 +62,9 @@ pub(super) fn check(call: &Call, store: &Arc<Store>) -> Result<Vec<Condition>, C
         found.push(Condition::new(Kind::Expiring, fact, RENEW));
     }
     found.extend(quorum(&standing)?);
+    for Awaited { subject, fact, remedy } in agreement::awaited(call, &standing)? {
+        found.push(Condition::new(Kind::Agreement, fact, remedy).about(subject));
+    }
     Ok(found)
 }
 

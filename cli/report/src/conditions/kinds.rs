@@ -17,6 +17,8 @@ pub enum Kind {
     Expiring,
     QuorumEnding,
     Package,
+    Set,
+    Agreement,
     Compiler,
     Clock,
     Network,
@@ -26,7 +28,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 20] = [
         Self::Store,
         Self::Key,
         Self::FullDisk,
@@ -39,6 +41,8 @@ impl Kind {
         Self::Expiring,
         Self::QuorumEnding,
         Self::Package,
+        Self::Set,
+        Self::Agreement,
         Self::Compiler,
         Self::Clock,
         Self::Network,
@@ -62,6 +66,8 @@ impl Kind {
             Self::Expiring => "expiring",
             Self::QuorumEnding => "quorum_ending",
             Self::Package => "package",
+            Self::Set => "set",
+            Self::Agreement => "agreement",
             Self::Compiler => "compiler",
             Self::Clock => "clock",
             Self::Network => "network",
@@ -109,6 +115,8 @@ impl Condition {
             Kind::Duty => "the node cannot do one of its duties",
             Kind::QuorumEnding => "the group's quorum is about to expire",
             Kind::Package => "a package fails, or is not accepted",
+            Kind::Set => "a package set needs a review",
+            Kind::Agreement => "users wait for members to approve or acknowledge a version",
             Kind::Clock => "a clock is wrong",
             Kind::Network => "the network has a fault",
             Kind::Dissent => "builders dissent, or have equivocated",

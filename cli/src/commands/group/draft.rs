@@ -67,8 +67,8 @@ pub(crate) struct Draft {
     #[arg(long)]
     private: bool,
 
-    /// Remove members, admins, mirrors or nodes
-    #[arg(long, value_name = "NAME|KEY|URL|TICKET", num_args = 1..)]
+    /// Remove members, admins, mirrors or nodes, or withdraw a package set by its hash
+    #[arg(long, value_name = "NAME|KEY|URL|TICKET|SET", num_args = 1..)]
     remove: Vec<String>,
 
     /// Rule such as `2 of alice,bob,carol`, or JSON file with the fields of the policy to replace

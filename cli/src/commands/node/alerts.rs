@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use node::{
     daemon::DisputeMonitor,
     judgement::TrustState,
-    machine::{Call, release::verifying::sha256},
+    machine::{Call, release::verifying::sha256, votes::marks},
 };
 use report::{
     agreement,
@@ -31,6 +31,8 @@ pub(super) fn raise(
     log: impl Fn(&str),
 ) -> Result<(), CliError> {
     let Some(trust) = monitor.step(call, store)? else { return Ok(()) };
+    marks::update(&call.unattended().within_store());
+
     let file = records::alerts(call.machine.home());
     let mut known = file.read_or_discard::<Alert>()?;
     known.retain(|id, _| !id.starts_with(WARNING));

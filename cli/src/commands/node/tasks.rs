@@ -8,8 +8,8 @@ use std::{
 
 use node::{
     daemon::{
-        BuildTask, Daemon, DisputeMonitor, Follower, Pace, ReportTask, Seeded, Seeder, Stop,
-        Worked, sign_due_statements,
+        BuildTask, Daemon, DisputeMonitor, Follower, Pace, ReportTask, Seeded, Seeder, SetReviewer,
+        Stop, Worked, sign_due_statements,
     },
     driver::NodeEvent,
     machine::{Error, Event, Frontend, notice::Notice},
@@ -119,6 +119,13 @@ pub(super) fn spawn(
         "this node keeps nothing for the group",
         Seeder::default(),
         Shared::seed,
+    );
+    start(
+        &mut daemon,
+        &shared,
+        "a bad package set may go unnoticed",
+        SetReviewer::default(),
+        Shared::review_sets,
     );
     start(&mut daemon, &shared, "the mirror gets no updates", None, Shared::push);
     start(
@@ -243,6 +250,13 @@ impl Shared {
         let Some(reported) = reported else { return Ok(Pace::Idle) };
         self.report("results", reported.false_entries.iter().map(conditions::false_entry));
         Ok(if reported.has_more { Pace::Busy } else { Pace::Idle })
+    }
+
+    fn review_sets(&self, reviewer: &mut SetReviewer) -> Step {
+        if let Some(alerts) = reviewer.step(&self.context.call(), &self.store)? {
+            self.report("sets", alerts.iter().map(conditions::set_alert));
+        }
+        Ok(Pace::Idle)
     }
 
     fn seed(&self, seeder: &mut Seeder) -> Step {

@@ -60,7 +60,7 @@ impl Explainer<'_> {
         let Self { context, call, store, all } = *self;
         let Some(deciding) = package.deciding_step() else { return Ok(Code::Pending.into()) };
         let prebuilt = package.root().and_then(|root| root.about.prebuilt.as_ref());
-        let prebuilt_files = prebuilt::find(&package.evaluation);
+        let prebuilt_files = prebuilt::find_in(self.call, &package.origin, &package.evaluation);
         let last = reachable_last_step(package);
         let namesake = self.namesake(package)?;
         let layout = layout::decide(Situation {
@@ -121,9 +121,10 @@ impl Explainer<'_> {
     pub(super) fn signed(&self, program: &SignedVerdict) -> Result<ExitCode, CliError> {
         let SignedVerdict { command, version, package, action, verdict, fault } = program;
         let status = match fault {
-            None if verdict.accepted().is_some() => Status::Accepted,
-            None | Some(FaultKind::Unaccepted) => Status::Pending,
-            Some(_) => Status::Disputed,
+            Some(FaultKind::False | FaultKind::Overruled | FaultKind::Disputed) => Status::Disputed,
+            Some(FaultKind::Unaccepted) => Status::Pending,
+            _ if verdict.accepted().is_some() => Status::Accepted,
+            _ => Status::Pending,
         };
         let data = json!({
             "action": action.to_string(),

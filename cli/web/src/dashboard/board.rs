@@ -131,7 +131,9 @@ impl Catalogue {
         // The overview shows the faults of mirrors, and the store's votes still count.
         let _ = call.refresh_unless_recent(store, node::sync::Depth::Reports);
         let begun = attest::now();
-        let (set, next) = (group.packages(begun), group.packages(u64::MAX));
+        let taken = call.offline().current_set()?;
+        let set = taken.as_ref().unwrap_or(group.packages(begun));
+        let next = group.packages(u64::MAX);
         // On a busy node, the first verdicts are outdated before the last ones are reached.
         let is_done = |row: &Row| {
             row.is_current || row.summary.as_ref().is_some_and(|summary| summary.judged >= begun)

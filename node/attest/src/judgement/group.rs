@@ -13,7 +13,18 @@ use trust::{
 };
 
 use super::{TrustState, TrustStateError};
-use crate::{news::Obstacle, summary::Summary};
+use crate::{
+    news::Obstacle,
+    summary::{Acknowledged, Summary},
+};
+
+/// The statements of members about the versions of their group.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct GroupStatements {
+    pub approvals: Vec<Approval>,
+    pub acknowledgements: Vec<Approval>,
+}
 
 impl TrustState {
     /// Makes the voters stale that have acknowledged a version that `chain` lacks (SPEC §24.3).
@@ -43,7 +54,8 @@ impl TrustState {
     }
 
     /// Returns what a feed and its excerpt say about a group.
-    fn summary(
+    #[doc(hidden)]
+    pub fn summary(
         &self,
         key: &AttesterKey,
         group: &Document,
@@ -69,6 +81,7 @@ impl TrustState {
         let earlier = Voters::new(roster, self.own, &self.key_statuses, crate::now());
         let had_checked_proofs = self.policy.needs_checked_proofs();
         self.policy = self.policy.with_agreed(policy, &earlier, &self.voters);
+        self.voters = self.voters.with_agreed(earlier);
         self.agreed = Some(version.clone());
 
         if had_checked_proofs { Ok(self) } else { Ok(self.with_checked_proofs()?) }
@@ -96,30 +109,30 @@ impl TrustState {
         self.agreed.as_ref()
     }
 
-    /// Returns the version to which the members' approvals lead from `agreed`.
-    pub fn last_agreed<'c>(
+    /// Returns the approvals and the acknowledgements of all who have been members since `first`.
+    pub fn group_statements(
         &self,
-        chain: &'c Chain,
-        agreed: &'c Document,
+        chain: &Chain,
+        first: &Document,
         cache: &Cache,
-    ) -> Result<&'c Document, LookupError> {
-        let now = crate::now();
+    ) -> Result<GroupStatements, LookupError> {
         let mut keys = BTreeSet::new();
-        for run in chain.since(agreed).chunk_by(Document::has_same_rule) {
-            let voters = Voters::new(run[0].members(), None, &self.key_statuses, now);
+        for run in chain.since(first).chunk_by(Document::has_same_rule) {
+            let voters = Voters::new(run[0].members(), None, &self.key_statuses, crate::now());
             keys.extend(voters.keys().map(|(key, _)| *key));
         }
 
-        let mut approvals = Vec::new();
+        let mut all = GroupStatements::default();
         for key in keys {
-            let approved = self.summary(&key, agreed, cache)?.approved;
-            approvals.extend(approved.into_iter().map(|(seq, version)| Approval {
-                key,
-                seq,
-                version,
-            }));
+            let summary = self.summary(&key, first, cache)?;
+            for (seq, version) in summary.approved {
+                all.approvals.push(Approval { key, seq, version });
+            }
+            for (seq, Acknowledged { version, .. }) in summary.acknowledgements {
+                all.acknowledgements.push(Approval { key, seq, version });
+            }
         }
-        Ok(chain.last_agreed(agreed, &approvals, &self.key_statuses, now))
+        Ok(all)
     }
 
     /// Returns the tag of each member's node, by the key under which `group` lists the member.

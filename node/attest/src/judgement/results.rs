@@ -1,5 +1,7 @@
 //! Gives [`trust::results`] the parts of a [`TrustState`] that it needs.
 
+use std::collections::BTreeSet;
+
 use local::cache::Cache;
 use protocol::{id::ActionId, key::AttesterKey, statement::Signed};
 use store::LookupError;
@@ -16,9 +18,14 @@ use crate::outline::Outline;
 
 #[doc(hidden)]
 impl TrustState {
-    pub fn verifier<'c>(&'c self, signatures: &'c [Signature]) -> Verifier<'c> {
+    pub fn verifier<'c>(
+        &'c self,
+        signatures: &'c [Signature],
+        disputed: &'c BTreeSet<ActionId>,
+    ) -> Verifier<'c> {
         Verifier {
             signatures,
+            disputed,
             voters: &self.voters,
             statuses: &self.key_statuses,
             policy: &self.policy,

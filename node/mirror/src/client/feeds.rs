@@ -7,15 +7,18 @@ use std::{
 };
 
 use attest::{
-    feed_checkpoint::{FeedCheckpoint, GAP_MAX, Tail},
+    feed_checkpoint::{GAP_MAX, Tail},
     key::{Doubt, Keys},
+    skipped_feed::SkippedFeed,
     summary::Summary,
 };
 use local::cache::Cache;
 use protocol::{
     evidence::{self, Evidence, EvidenceError, KeyProofs, MAGIC, UnverifiedEvidence},
+    feed::Head,
     key::AttesterKey,
     limits::{EVIDENCE_BYTES_MAX, STATEMENT_BYTES_MAX},
+    statement::Signed,
 };
 use store::{IngestError, Kept, LookupError, Store};
 use trust::{group::Document, limits::SUCCESSIONS_MAX, results::Encoded};
@@ -24,7 +27,7 @@ use super::{Mirrors, Outcome, Pace, Problem, excerpts::distrust_key, lock};
 use crate::{
     Address, HEADS, HEADS_BYTES_MAX,
     excerpt::{Excerpt, TAIL_ENTRIES_MAX, is_sound, successor},
-    feed_file::{Tip, tip},
+    feed_file::{Tip, is_succession, tip},
     feed_path, in_parallel,
     segments::SHORT_FEED_MAX,
     tail_path,
@@ -45,6 +48,14 @@ struct Offer {
     mirror: Address,
     /// The content of the file `heads`, if there is a valid one.
     heads: Option<Vec<UnverifiedEvidence>>,
+}
+
+/// The verified news of all mirrors about one feed.
+#[derive(Default)]
+struct Announced<'o> {
+    /// The end of each mirror's copy.
+    tips: BTreeMap<&'o Address, Tip>,
+    successions: Vec<Signed>,
 }
 
 /// The reason why a step with one mirror has failed.
@@ -188,27 +199,28 @@ impl Feed<'_> {
         Ok(Updated { suppliers, successor: successor(store, key, None)?, tails: Vec::new() })
     }
 
-    /// Gets only the ends of the mirrors' copies. Returns `None` if the store lacks few entries.
+    /// Gets only the ends of the mirrors' copies. Returns `None` if the store lacks few entries, or
+    /// if only the whole feed can decide between two successions.
     fn skip(&self, offers: &[Offer]) -> Result<Option<Updated>, IngestError> {
         let Self { mirrors, store, key, .. } = self;
-        let mut tips = self.tips(offers)?;
-        let stored = store.head(key)?.len();
-        tips.retain(|_, end| end.len > stored + GAP_MAX);
-        if tips.is_empty() {
+        let Announced { mut tips, successions } = self.announced(offers)?;
+        let mut feed = SkippedFeed::load(store, key)?;
+        for signed in &successions {
+            feed.known.add(signed);
+        }
+        tips.retain(|_, end| feed.bounded(end.len) > feed.stored.len() + GAP_MAX);
+        if tips.is_empty() || feed.known.has_rivals() {
             return Ok(None);
         }
 
-        let known = FeedCheckpoint::load(store.home(), key);
-        let mut len = known.as_ref().map_or(0, |known| known.head().len());
-        let mut successor = known.and_then(|known| known.successor());
-        let mut tails = Vec::from_iter(tips.values().map(|end| Tail {
-            key: *key,
-            len: end.len,
-            entries: Vec::new(),
-        }));
+        let tail = |len, entries| Tail { key: *key, len, entries };
+        let mut tails = Vec::from_iter(tips.values().map(|end| tail(end.len, Vec::new())));
+        tails.extend(successions.iter().map(|signed| tail(0, vec![signed.into()])));
 
+        let mut best = feed.checkpoint.take().map(|checkpoint| checkpoint.head());
         mirrors.try_each::<IngestError>(Pace::Slow, |mirror, pace| {
-            if tips.get(mirror).is_none_or(|end| end.len <= len) {
+            let len = best.filter(|end| feed.known.admits(end)).map_or(0, |end| end.len());
+            if tips.get(mirror).is_none_or(|end| feed.bounded(end.len) <= len) {
                 return Ok(Outcome::Continue);
             }
             let entries = match mirrors.tail(mirror, pace, key) {
@@ -217,38 +229,51 @@ impl Feed<'_> {
                 Err(problem) => return Ok(Outcome::Failed(problem)),
             };
 
-            let tail = Tail { key: *key, len: 0, entries };
+            let tail = tail(0, entries);
             let Some(verified) = tail.verify() else {
                 return Ok(Outcome::Failed(Problem::invalid(&tail_path(key))(
                     "it is not the end of the feed",
                 )));
             };
-            len = len.max(verified.head().len());
-            successor = successor.or(verified.successor());
+            if let Some(succession) = tail.succession() {
+                feed.known.add(&succession);
+            }
+            let ends = best.into_iter().chain([verified.head()]);
+            best = ends.filter(|end| feed.known.admits(end)).max_by_key(Head::len);
             tails.push(tail);
             Ok(Outcome::Continue)
         })?;
-        Ok(Some(Updated { suppliers: Vec::new(), successor, tails }))
+        Ok(Some(Updated { suppliers: Vec::new(), successor: feed.successor(store)?, tails }))
     }
 
-    /// Stores what the mirrors announce about this key, and returns the end of each one's copy.
-    fn tips<'o>(&self, offers: &'o [Offer]) -> Result<BTreeMap<&'o Address, Tip>, IngestError> {
-        let mut tips = BTreeMap::new();
+    /// Stores what the mirrors announce about this key.
+    fn announced<'o>(&self, offers: &'o [Offer]) -> Result<Announced<'o>, IngestError> {
+        let mut all = Announced::default();
         for Offer { mirror, heads } in offers {
-            match self.store_announced(heads.as_deref().unwrap_or_default()) {
-                Ok(end) => tips.extend(end.map(|end| (mirror, end))),
-                Err(Failure::Mirror(problem)) => self.mirrors.blame(mirror, problem),
+            let items = match self.store_announced(heads.as_deref().unwrap_or_default()) {
+                Ok(items) => items,
+                Err(Failure::Mirror(problem)) => {
+                    self.mirrors.blame(mirror, problem);
+                    continue;
+                }
                 Err(Failure::Store(error)) => return Err(error),
+            };
+
+            all.tips.extend(items.iter().filter_map(tip).max().map(|end| (mirror, end)));
+            for item in items.into_iter().filter(is_succession) {
+                if let Evidence::Statement(signed) = item {
+                    all.successions.push(signed);
+                }
             }
         }
-        Ok(tips)
+        Ok(all)
     }
 
     /// Brings the excerpt up to date. Returns `None` if the whole feed is needed: it is short, no mirror
     /// has an index, or there is a contradiction or a revocation to check.
     fn update_excerpt(&self, offers: &[Offer]) -> Result<Option<Excerpt>, IngestError> {
         let Self { mirrors, store, cache, key, .. } = self;
-        let tips = self.tips(offers)?;
+        let Announced { tips, successions } = self.announced(offers)?;
         let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
         let len = proofs.head.map_or(0, |head| head.entries());
         let stored = store.head(key)?;
@@ -271,7 +296,8 @@ impl Feed<'_> {
             let extends = |new: &Excerpt| {
                 let known = best.iter().map(Excerpt::head).chain([stored]).map(Tip::from);
                 let shorter = tips.values().copied().filter(|end| end.len <= new.head().len());
-                best.iter().all(|old| new.keeps(old))
+                new.fits_successions(store)
+                    && best.iter().all(|old| new.keeps(old))
                     && known.chain(shorter).all(|end| mirrors.covers(cache, new, end))
             };
             match mirrors.excerpt(mirror, pace, key, known, *end) {
@@ -283,19 +309,19 @@ impl Feed<'_> {
             }
             Ok(Outcome::Continue)
         })?;
-        let is_complete = tips.values().all(|end| covers(&best, *end));
+        let ends = successions.iter().map(|signed| Tip::from(Head::after(signed)));
+        let is_complete = ends.chain(tips.values().copied()).all(|end| covers(&best, end));
         Ok(if is_complete { best } else { None })
     }
 
-    /// Stores the items about this key in a file `heads`, and returns the end of the feed that they prove.
-    fn store_announced(&self, heads: &[UnverifiedEvidence]) -> Result<Option<Tip>, Failure> {
+    /// Stores and returns the items about this key in a file `heads`.
+    fn store_announced(&self, heads: &[UnverifiedEvidence]) -> Result<Vec<Evidence>, Failure> {
         let own = heads.iter().rev().filter(|item| item.attester() == self.key);
         let own = Vec::from_iter(own.take(ANNOUNCED_ITEMS_MAX).cloned());
         let verified: Result<Vec<_>, _> = own.into_iter().rev().map(attest::verifier()).collect();
         let items = verified.map_err(Problem::invalid(HEADS))?;
-        let end = items.iter().filter_map(tip).max();
-        self.keep(items)?;
-        Ok(end)
+        self.keep(items.clone())?;
+        Ok(items)
     }
 
     /// Brings the stored feed up to date. Returns the mirrors that have not failed.
@@ -331,7 +357,10 @@ impl Feed<'_> {
         pace: Pace,
         heads: &[UnverifiedEvidence],
     ) -> Result<(), Failure> {
-        let Some(end) = self.store_announced(heads)? else { return Ok(()) };
+        // A later end than a succession counts for nothing, and no source could supply it.
+        let items = self.store_announced(heads)?;
+        let succession = items.iter().find(|item| is_succession(item)).and_then(tip);
+        let Some(end) = succession.or(items.iter().filter_map(tip).max()) else { return Ok(()) };
         if self.has_reached(end)? {
             return Ok(());
         }

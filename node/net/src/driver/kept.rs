@@ -11,10 +11,7 @@ use std::{
     thread,
 };
 
-use attest::{
-    feed_checkpoint::FeedCheckpoint,
-    judgement::{TrustState, TrustStateError},
-};
+use attest::judgement::{TrustState, TrustStateError};
 use protocol::{
     evidence::{Evidence, UnverifiedEvidence},
     feed::FeedError,
@@ -44,11 +41,7 @@ pub(super) fn followed_attesters(
     let mut keys =
         BTreeSet::from_iter(roster.chain(trust.voters().keys().map(|(key, _)| *key)).chain(own));
 
-    let stored_successor = |key: &AttesterKey| trust.key_statuses().get(key)?.successor();
-    for checkpoint in FeedCheckpoint::load_all(store.home(), keys.clone(), stored_successor) {
-        keys.insert(checkpoint.head().attester());
-        keys.extend(checkpoint.successor());
-    }
+    keys.extend(attest::skipped_feed::load_all(store, keys.clone())?.into_keys());
     Ok(keys)
 }
 

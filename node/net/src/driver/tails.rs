@@ -51,7 +51,8 @@ impl Driver {
         self.replicator.limit_gaps(gap_max, self.now());
     }
 
-    /// Requests the end of each skipped copy, unless the store's feed checkpoint is as long.
+    /// Requests the end of each skipped copy, unless the store's feed checkpoint ends there. A shorter
+    /// copy may end with a succession that the longer one ignores.
     pub(super) fn request_tails(&self) -> impl Future<Output = Vec<Tail>> + use<> {
         let skipped = self.replicator.skipped();
         let home = self.store.home().to_owned();
@@ -62,7 +63,7 @@ impl Driver {
                 let known = FeedCheckpoint::load(&home, &copy.attester)
                     .map_or(0, |known| known.head().len());
                 let mut entries = None;
-                if known < copy.len {
+                if known != copy.len {
                     entries =
                         timeout(TAIL_TIMEOUT, last_entries(&events, copy)).await.ok().flatten();
                 }

@@ -100,6 +100,13 @@ impl Profile {
             .collect())
     }
 
+    /// Returns the last programs of each approved project.
+    #[doc(hidden)]
+    pub fn pinned_programs(&self) -> Result<Vec<Programs>, ProfileError> {
+        let all = self.approvals().read::<BTreeSet<String>>().map_err(failed(&self.directory))?;
+        all.keys().map(|project| self.last_programs(project.as_ref())).collect()
+    }
+
     /// Returns the programs of the generation that a project has got last.
     pub fn last_programs(&self, project: &Path) -> Result<Programs, ProfileError> {
         let last = self.project_generations(project)?.pop();

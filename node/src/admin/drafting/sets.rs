@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use eval::{Evaluation, Mode};
 use local::tree::{Packed, Tree};
+use protocol::id::NarHash;
 use store::Assembly;
 use tracing::debug;
 use trust::group::{GroupError, PackageSet, Terms};
@@ -25,9 +26,11 @@ impl Admin {
         &self,
         terms: &mut Terms,
         changes: &Changes,
+        withdrawn: &[NarHash],
         has_results: bool,
     ) -> Result<()> {
         self.replace_sets(terms, changes)?;
+        self.drop_withdrawn(terms, withdrawn, changes.packages.is_some())?;
 
         for set in &mut terms.packages {
             *set = match set.catalogue() {

@@ -46,8 +46,24 @@ pub enum ExtraError {
     BehindWithoutConsent(String),
     #[error("cannot read the catalogue of the group's package set")]
     NoCatalogue(#[source] trust::results::table::Unavailable),
-    #[error("the draft's catalogue says more about `{}` than its package set does", escape_line(.0))]
+    #[error("the draft's catalogue differs from its package set about `{}`", escape_line(.0))]
     FalseCatalogue(String),
+    #[error("cannot compare the draft's catalogue with its package set: {0}")]
+    UncheckedCatalogue(Box<crate::machine::Error>),
+    #[error(
+        "the draft would take users back to an earlier package set, because a later one has come due since"
+    )]
+    OutdatedDraft,
+    #[error("the group has no earlier package set that could replace the withdrawn one")]
+    NoReplacement,
+    #[error("`{}` may have a fix in the group's new package set, which too few members have acknowledged", escape_line(.0))]
+    SetUnacknowledged(String),
+    #[error("the name `{0}` is reserved for statements about groups")]
+    ReservedName(protocol::name::Name),
+    #[error(
+        "the group's admins have given the name `{0}` to another key, and that change is not agreed"
+    )]
+    RenamedMember(protocol::name::Name),
     #[error("the group would have neither a mirror nor a node")]
     NoSource,
     #[error("this machine's node accepts no connections, because `network.listen` is empty")]

@@ -67,6 +67,7 @@ impl Call {
             terms: Terms {
                 is_binding: request.is_binding,
                 is_for_others: request.is_for_others,
+                takes_due_set: request.is_for_others || request.reading.no_substitute,
                 author: author.map(|link| Author { key: link.key, address: link.address.clone() }),
                 ..Terms::default()
             },
@@ -102,6 +103,7 @@ impl Observer for Relay {
             sync::Event::GroupChanged { old, new } => {
                 frontend.notify(Event::GroupChanged { old, new })
             }
+            sync::Event::HeldSet(held) => frontend.notice(Notice::HeldSet(held)),
             sync::Event::NoNodeAnswers => frontend.notice(Notice::NoNodeAnswers),
             sync::Event::PushesStopped => frontend.notice(Notice::PushesStopped),
             sync::Event::WaitingForMirror(mirror) => {

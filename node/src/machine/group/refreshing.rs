@@ -6,10 +6,11 @@
 
 use std::sync::Arc;
 
+use attest::judgement::TrustState;
 use mirror::Mirrors;
 use net::control::NodeClient;
 use store::Store;
-use sync::{Connection, Depth, News, Patience, SyncState, supplier::Suppliers};
+use sync::{Connection, Depth, News, Outstanding, Patience, SyncState, supplier::Suppliers};
 
 use super::updates;
 use crate::machine::{Call, LocalNode, Project, Reach, Result, Standing, notice::Notice};
@@ -58,6 +59,16 @@ impl Call {
     pub fn refresh_quietly_for_listing(&self) -> Result<Self> {
         self.unattended().refresh_with(Depth::Reports, Patience::Listing)?;
         Ok(self.after_listing_refresh())
+    }
+
+    /// Returns what the group's users wait for, if this machine is a member's or an admin's.
+    pub fn outstanding(&self, trust: &TrustState) -> Result<Option<Outstanding>> {
+        Ok(self.offline_client().outstanding(trust)?)
+    }
+
+    /// Returns `true` if the command has asked the group for news.
+    pub fn has_refreshed(&self) -> bool {
+        self.request.sync_state.last().is_some()
     }
 
     /// Like [`Call::refresh`], for each turn of a loop. A recent refresh is not repeated.

@@ -213,7 +213,11 @@ impl Call {
     }
 
     /// Evaluates a package as far as that is possible without builds.
-    fn partial_evaluation(&self, origin: &PackageOrigin, attribute: &str) -> Option<Evaluation> {
+    pub(crate) fn partial_evaluation(
+        &self,
+        origin: &PackageOrigin,
+        attribute: &str,
+    ) -> Option<Evaluation> {
         let reader = self.unattended().within_store();
         match reader.evaluate_in(origin, Some(attribute), Mode::Build) {
             Ok(evaluation) => Some(evaluation),

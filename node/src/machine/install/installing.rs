@@ -13,7 +13,7 @@ use tracing::debug;
 
 use crate::install_records::InstallRecord;
 use crate::machine::{
-    BuildOptions, Call, Event, InstallPlan, Package, Project, Result,
+    BuildOptions, Call, Event, InstallPlan, Package, PackageOrigin, Project, Result,
     build::supply::{self, Availability, Decision, Intent, Situation},
     install::{
         candidates::{Candidate, shorten},
@@ -110,7 +110,9 @@ impl Call {
         let file = candidate.release.as_ref().and_then(|found| found.file.as_ref());
         let trust = self.judgement_with(store, None, file.map_or(&[], |file| &file.evidence))?;
         let resolution = self.machine.resolve(&trust, &candidate.evaluation)?;
-        Ok(InstallRecord::from_resolution(&resolution).detached(file.is_some()))
+        let set =
+            if let PackageOrigin::Group(set) = &candidate.origin { Some(set.nar) } else { None };
+        Ok(InstallRecord::from_resolution(&resolution).detached(file.is_some()).with_set(set))
     }
 
     /// Builds and compiles programs. Garbage collection keeps their archives while the returned

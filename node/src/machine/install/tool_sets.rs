@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 
 use eval::Mode;
 use local::{builtin::unpack_released, tree::Tree};
-use protocol::{name::Name, output::Output};
+use protocol::{id::NarHash, name::Name, output::Output};
 use tracing::debug;
 use trust::{date::Day, group::Document};
 
@@ -64,7 +64,7 @@ impl<'c> ToolSets<'c> {
         if self.is_of_own_group(source) && self.group.as_ref().is_some_and(Document::has_results) {
             // The set may be older than this store's membership. The search then downloads the
             // earlier versions of the group, which list it.
-            self.find_delivered(|set| Ok(set.nar == source.set.nar))?;
+            self.is_delivered(source.set.nar)?;
             if let Some(set) = delivered()?.filter(|set| set.catalogue().is_some()) {
                 return Ok(PackageOrigin::Group(set));
             }
@@ -257,10 +257,18 @@ impl<'c> ToolSets<'c> {
         }
 
         let nar = set.nar;
+        if self.call.machine.group_files().withdrawn_sets()?.contains(&nar) {
+            return Ok(Some(format!("the packages are {nar}, which your group has withdrawn")));
+        }
         Ok(Some(match self.group.as_ref().and_then(waiting_set) {
             Some(waiting) if waiting.nar == nar => {
                 let day = Day::from_time(waiting.from);
                 format!("the packages are {nar}, which your group holds back until {day}")
+            }
+            _ if self.call.group_set(|set| set.nar == nar)?.is_some() => {
+                format!(
+                    "the packages are {nar}, which too few members of your group have acknowledged"
+                )
             }
             _ => format!("the packages are {nar}, which neither this Assize nor your group lists"),
         }))
@@ -274,13 +282,16 @@ impl<'c> ToolSets<'c> {
             return Ok(true);
         }
 
-        if self.group.is_some() && set.origin != Origin::Builtin {
-            let search = self.find_delivered(|delivered| Ok(delivered.nar == set.nar))?;
-            if search.set.is_some() {
-                return Ok(true);
-            }
+        if self.group.is_some() && set.origin != Origin::Builtin && self.is_delivered(set.nar)? {
+            return Ok(true);
         }
         Ok(machine.builtin_set()?.archive.nar == set.nar)
+    }
+
+    /// Returns `true` if the group has delivered a set, and this machine may take it.
+    fn is_delivered(&self, nar: NarHash) -> Result<bool> {
+        let client = self.call.client()?;
+        Ok(client.delivered_sets(&self.call.machine.store()?)?.only(nar).next_set()?.is_some())
     }
 }
 

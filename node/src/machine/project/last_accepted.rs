@@ -12,9 +12,7 @@ use sync::{DeliveredSets, View};
 use tracing::debug;
 use trust::{
     group::{Document, PackageSet},
-    ledger::ExclusionReason,
     results::verdict::Doubt,
-    verdict::Verdict,
 };
 
 use crate::{
@@ -147,6 +145,29 @@ impl Call {
         Ok(earlier)
     }
 
+    /// Returns the reason why passing over the `skipped` sets needs the user's consent, if it does.
+    pub(super) fn urgency(
+        &self,
+        group: &Document,
+        delivered: &mut DeliveredSets<'_>,
+        skipped: &[PackageSet],
+    ) -> Result<Option<Urgency>> {
+        // The user's own policy may be stricter than the group's, or may have no such limit.
+        let policies = [self.compiled_policy()?, self.read_only_view(group).compiled_policy()?];
+        let parts = policies.iter().flat_map(|policy| policy.package_policies());
+        let fresh = parts.filter_map(|part| part.fresh()).min().unwrap_or_default();
+
+        for set in skipped {
+            if delivered.was_hurried(set.nar)? {
+                return Ok(Some(Urgency::Hurried));
+            }
+            if attest::now().saturating_sub(set.from) > fresh.as_secs() {
+                return Ok(Some(Urgency::Overdue));
+            }
+        }
+        Ok(None)
+    }
+
     /// Unlike [`Call::version`], also finds the version of a plain derivation.
     pub(crate) fn version_in(&self, set: &PackageSet, attribute: &str) -> Option<String> {
         let offered = self.offer(set, attribute).ok().flatten().and_then(|offer| offer.version);
@@ -204,33 +225,9 @@ impl Search<'_> {
             attribute: attribute.into(),
             version: call.version_in(&set, attribute),
             blocker: newest.blocker,
-            urgency: self.urgency(group, &mut delivered, &skipped)?,
+            urgency: call.urgency(group, &mut delivered, &skipped)?,
         };
         Ok(Some(Earlier { set, lag }))
-    }
-
-    /// Returns the reason why passing over the `skipped` sets needs the user's consent, if it does.
-    fn urgency(
-        &self,
-        group: &Document,
-        delivered: &mut DeliveredSets<'_>,
-        skipped: &[PackageSet],
-    ) -> Result<Option<Urgency>> {
-        // The user's own policy may be stricter than the group's, or may have no such limit.
-        let policies =
-            [self.call.compiled_policy()?, self.call.read_only_view(group).compiled_policy()?];
-        let parts = policies.iter().flat_map(|policy| policy.package_policies());
-        let fresh = parts.filter_map(|part| part.fresh()).min().unwrap_or_default();
-
-        for set in skipped {
-            if delivered.was_hurried(set.nar)? {
-                return Ok(Some(Urgency::Hurried));
-            }
-            if attest::now().saturating_sub(set.from) > fresh.as_secs() {
-                return Ok(Some(Urgency::Overdue));
-            }
-        }
-        Ok(None)
     }
 
     /// Returns `None` if the package in a set is accepted, or built on this machine.
@@ -265,7 +262,7 @@ impl Search<'_> {
                 continue;
             };
 
-            let failed = failed_voters(&verdict);
+            let failed = verdict.failed_voters();
             // A single liar must not keep users from building a fix.
             if policy.is_met_by(&failed) {
                 found = Some(Blocker::Failure(failed.into_iter().cloned().collect()));
@@ -311,10 +308,4 @@ impl Search<'_> {
         Ok(program.version.as_ref().map(Name::to_string)
             == self.call.version_in(set, self.attribute))
     }
-}
-
-fn failed_voters(verdict: &Verdict) -> BTreeSet<&Name> {
-    let claims = verdict.reasoning.excluded.iter();
-    let failures = claims.filter(|claim| matches!(claim.reason, ExclusionReason::Failed { .. }));
-    failures.map(|claim| &claim.voter).collect()
 }

@@ -109,13 +109,14 @@ impl Call {
         succeeded(self.run_evaluation(&origin, &mut listed))
     }
 
-    /// Returns the set that the group's users take now. After a split, nobody knows which that is.
-    pub(crate) fn current_set(&self) -> Result<Option<PackageSet>> {
-        let Some(group) = self.machine.group()? else { return Ok(None) };
+    /// Returns the group's set that this machine takes now. After a split, nobody knows which that is.
+    #[doc(hidden)]
+    pub fn current_set(&self) -> Result<Option<PackageSet>> {
+        let Some(set) = self.offline_client().current_set()? else { return Ok(None) };
         if !self.request.offline {
             self.machine.group_files().check_not_split()?;
         }
-        Ok(Some(group.packages(attest::now()).clone()))
+        Ok(Some(set))
     }
 
     /// Returns the origin of a project's packages. `is_everything` is `true` for a request to build

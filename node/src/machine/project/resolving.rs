@@ -43,11 +43,16 @@ impl Call {
             return Ok(origin);
         };
 
-        self.check_offered(set, attribute)?;
         // A pin names its set.
         if project.file.is_some() {
+            self.check_offered(set, attribute)?;
             return Ok(origin);
         }
+        if let Some(due) = self.instead_of_earlier_set(set, attribute)? {
+            return Ok(PackageOrigin::Group(due));
+        }
+
+        self.check_offered(set, attribute)?;
         Ok(PackageOrigin::Group(self.set_with_accepted(set, attribute)?))
     }
 }

@@ -17,12 +17,12 @@ use protocol::{
     statement::{Body, Signed},
 };
 use store::{LookupError, Store};
-use trust::roster::SELF;
+use trust::{group::statements, roster::SELF};
 
 use crate::{
     machine::{
         Allowed, BuildOptions, Call, Error, PackageOrigin, Project, PublishError, Reach, Result,
-        single_root,
+        error::extra::ExtraError, single_root,
     },
     release,
     sets::{self, Origin},
@@ -104,6 +104,10 @@ impl Call {
         options: PublishOptions,
     ) -> Result<(Release, Signed)> {
         let PublishOptions { version, description, allowed } = options;
+        // A build file chooses the name, and could otherwise make a member approve a group's version.
+        if statements::is_reserved(&draft.name) {
+            return Err(ExtraError::ReservedName(draft.name).into());
+        }
         if let Some(path) =
             draft.files(store)?.into_iter().find(|path| path.contains("/.") && !allowed.hidden)
         {

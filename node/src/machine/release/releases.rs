@@ -27,7 +27,7 @@ use trust::{
 use crate::{
     machine::{
         Call, Error, Machine, PackageOrigin, Reach, ReleaseError, Result, choose_output,
-        purpose::Authorship, single_root,
+        error::extra::ExtraError, purpose::Authorship, single_root,
     },
     release::{self, Judged, Reference, ReleaseFile},
 };
@@ -211,6 +211,13 @@ impl Machine {
                 return self.publisher(trust, SELF);
             }
             Ok(key) => trust.voters().name_of(&key).cloned(),
+            Err(_)
+                if let Ok(name) = Name::new(text)
+                    && trust.roster().get(&name).is_some()
+                    && trust.voters().is_renamed(&name) =>
+            {
+                return Err(ExtraError::RenamedMember(name).into());
+            }
             Err(_) => Name::new(text)
                 .ok()
                 .filter(|name| text == SELF || trust.roster().get(name).is_some()),

@@ -22,8 +22,9 @@ use super::{
     signed_programs::SignedProgram,
 };
 use crate::{
+    fault_marks,
     install_records::{Fault, FaultKind, InstallRecord, Step},
-    machine::{Call, Error, Result, notice::Notice, package_name::PackageName},
+    machine::{Call, Error, PackageOrigin, Result, notice::Notice, package_name::PackageName},
 };
 
 /// Returns the faults of the pinned and installed programs.
@@ -100,7 +101,7 @@ pub(crate) fn signed_verdict(
     }))
 }
 
-fn ageless_reports(call: &Call, store: &Arc<Store>) -> Result<Reports> {
+pub(super) fn ageless_reports(call: &Call, store: &Arc<Store>) -> Result<Reports> {
     let mut reports = call.client()?.reports(store)?;
     reports.trust = reports.trust.map_policy(Policy::ageless);
     Ok(reports)
@@ -108,14 +109,14 @@ fn ageless_reports(call: &Call, store: &Arc<Store>) -> Result<Reports> {
 
 /// Returns `true` if no vote has led to these programs, and none can dispute them. A user without
 /// builders then need not wait for the store.
-fn are_independent_of_votes(call: &Call, programs: &[Listing]) -> Result<bool> {
+pub(super) fn are_independent_of_votes(call: &Call, programs: &[Listing]) -> Result<bool> {
     let are_local = programs.iter().filter_map(Listing::program).all(|program| {
         InstallRecord::read(call.machine.home(), program).is_some_and(|record| record.is_local)
     });
     Ok(programs.is_empty() || (are_local && call.attesters()?.is_empty()))
 }
 
-fn faults(call: &Call, programs: Vec<Listing>) -> Result<Vec<Fault>> {
+pub(super) fn faults(call: &Call, programs: Vec<Listing>) -> Result<Vec<Fault>> {
     if are_independent_of_votes(call, &programs)? {
         return Ok(Vec::new());
     }
@@ -151,13 +152,40 @@ pub fn judge(
         worst_fault(trust.clone(), listing, &record)?
     };
 
+    let withdrawal = withdrawal(call, trust, listing, &record)?;
+    let worst = worst.into_iter().chain(withdrawal).min_by_key(|fault| fault.kind);
+
     let is_false = worst.as_ref().is_some_and(|fault| fault.kind == FaultKind::False);
     // An install record that could not be recovered has no steps, and must not clear a refuted
     // program.
     if !record.steps.is_empty() {
         refuted::set(store.home(), &program.fingerprint(), is_false)?;
+        fault_marks::set(store.home(), program, worst.as_ref())?;
     }
     Ok(worst)
+}
+
+/// Returns the fault of a program whose set the admins have withdrawn.
+fn withdrawal(
+    call: &Call,
+    trust: &TrustState,
+    listing: &Listing,
+    record: &InstallRecord,
+) -> Result<Option<Fault>> {
+    let withdrawn = call.machine.group_files().withdrawn_sets()?;
+    let Some(last) = record.steps.last().filter(|_| !withdrawn.is_empty()) else { return Ok(None) };
+
+    // Without a recorded set, only the search for the recipe can tell.
+    let mut set = record.set();
+    if set.is_none()
+        && let Some(package) = listings::judge(call, trust, listing)?
+        && let PackageOrigin::Group(found) = package.origin
+    {
+        set = Some(found.nar);
+    }
+
+    let is_withdrawn = set.is_some_and(|set| withdrawn.contains(&set));
+    Ok(is_withdrawn.then(|| fault(listing, FaultKind::Withdrawn, last.action, Vec::new())))
 }
 
 fn has_checkpoints(store: &Store) -> bool {
@@ -256,14 +284,21 @@ fn judge_step(trust: &TrustState, listing: &Listing, step: &Step) -> Result<Opti
     let dissenters =
         Vec::from_iter(others.flat_map(|side| &side.votes).map(|vote| vote.voter.clone()));
 
+    let mut failed = Vec::from_iter(verdict.failed_voters().into_iter().cloned());
+    if trust.policy().ignores_dissent(&step.name) {
+        failed.clear();
+    }
+
     let kind = step_fault::decide(&step_fault::Situation {
+        has_failure: !failed.is_empty(),
         source: known.as_ref().map(|(_, source)| *source),
         has_other_outputs: known.is_some_and(|(outputs, _)| !step.matches(&outputs)),
         has_dissenters: !dissenters.is_empty(),
         has_alarm: verdict.reasoning.alarm,
         is_disputed: verdict.outcome == Outcome::Disputed,
     });
-    Ok(kind.map(|kind| fault(listing, kind, step.action, dissenters)))
+    let builders = if kind == Some(FaultKind::Failed) { failed } else { dissenters };
+    Ok(kind.map(|kind| fault(listing, kind, step.action, builders)))
 }
 
 /// Finds the steps of a program without a saved install record, such as one that an earlier version

@@ -12,7 +12,6 @@ use sync::Reports;
 use tracing::debug;
 use trust::{
     ledger::ClaimedResult,
-    policy::Dissent,
     results::{table, verdict::Support},
     verdict::Verdict,
 };
@@ -92,7 +91,7 @@ impl<'p> SignedProgram<'p> {
     /// Returns the members who have since got other outputs for the program's name.
     pub(super) fn dissenters(&self) -> Vec<Name> {
         let trust = &self.reports.trust;
-        if trust.policy().for_package(&self.last.name).dissent() == Dissent::Ignore {
+        if trust.policy().ignores_dissent(&self.last.name) {
             return Vec::new();
         }
 
@@ -153,7 +152,7 @@ impl<'p> SignedProgram<'p> {
             return Ok(None);
         }
 
-        let real = evaluated_record(&package, program.nar);
+        let real = evaluated_record(&package, program.nar).with_set(Some(self.basis.set));
         if last.is_some() {
             real.save(call.machine.home(), program)?;
         }

@@ -255,7 +255,7 @@ pub fn for_signed_program(
     let verdict = trust
         .clone()
         .map_policy(Policy::ageless)
-        .verifier(&[])
+        .verifier(&[], &BTreeSet::new())
         .count(&basis?.supports, &steps.last()?.action);
 
     let summary = Summary {

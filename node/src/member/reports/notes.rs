@@ -6,13 +6,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use eval::Mode;
+use eval::{Evaluation, Mode};
 use protocol::{format::Format, id::NarHash};
 use serde::{Deserialize, Serialize};
-use tracing::warn;
-use trust::{group::PackageSet, results::Details};
+use tracing::{debug, warn};
+use trust::{
+    group::{PackageSet, catalogue::Offer},
+    results::Details,
+};
 
-use crate::machine::{PackageOrigin, Result, results::details::from_evaluation};
+use crate::machine::{Entry, Error, PackageOrigin, Result, results::details::from_evaluation};
 use crate::member::Member;
 
 const FORMAT: Format = Format { name: "note", version: 1 };
@@ -72,29 +75,43 @@ impl Note {
     }
 }
 
-/// Notes each package in an attribute of a set whose steps all have the member's vote.
+/// Notes each package in an attribute of a set whose steps all have the member's vote, and its
+/// aliases.
 pub(crate) fn note_results(member: &Member, set: &PackageSet, attribute: &str) -> Result<()> {
     let reader = member.call.without_builds();
-    let store = &member.store;
-    let trust = reader.judgement(store, None)?;
+    let trust = reader.judgement(&member.store, None)?;
     let origin = PackageOrigin::Group(set.clone());
+    let evaluate = |name: &str| reader.evaluate_in(&origin, Some(name), Mode::Build);
 
-    let whole = reader.evaluate_in(&origin, Some(attribute), Mode::Build)?;
-    for name in whole.roots.iter().map(|root| &root.attribute) {
-        // The steps of a package must not depend on the others that were evaluated with it.
-        let alone = if whole.roots.len() == 1 {
-            &whole
-        } else {
-            &reader.evaluate_in(&origin, Some(name), Mode::Build)?
-        };
-        let details = from_evaluation(alone, |action, package| {
+    let note = |name: &str, evaluation: &Evaluation| -> Result<()> {
+        let details = from_evaluation(evaluation, |action, package| {
             let (known, _) = trust.outputs(&action.id(), Some(action), package)?;
             Ok(known.map(|(outputs, _)| outputs))
         })?;
-        if let Some(details) = details {
-            Note { version: FORMAT.version, set: set.nar, name: name.clone(), details }
-                .save(store.home())?;
+        let Some(details) = details else { return Ok(()) };
+        let note = Note { version: FORMAT.version, set: set.nar, name: name.into(), details };
+        Ok(note.save(member.store.home())?)
+    };
+
+    let whole = evaluate(attribute)?;
+    for name in whole.roots.iter().map(|root| &root.attribute) {
+        // The steps of a package must not depend on the others that were evaluated with it.
+        let alone = if whole.roots.len() == 1 { &whole } else { &evaluate(name)? };
+        note(name, alone)?;
+
+        // The catalogue only names the candidates. The set decides where each one leads.
+        for alias in aliases(reader.offer(set, name)?) {
+            match evaluate(&alias) {
+                Ok(evaluation) => note(&alias, &evaluation)?,
+                Err(Error::Interrupted) => return Err(Error::Interrupted),
+                Err(error) => debug!(alias, %error, "cannot evaluate an alias"),
+            }
         }
     }
     Ok(())
+}
+
+fn aliases(offer: Option<Offer>) -> Vec<String> {
+    let about = offer.and_then(|offer| serde_json::from_value::<Entry>(offer.about?).ok());
+    about.map(|entry| entry.aliases).unwrap_or_default()
 }

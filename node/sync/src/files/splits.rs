@@ -86,13 +86,24 @@ impl GroupFiles {
         Ok(self.signed_file().read::<BTreeSet<GroupId>>()?.contains_key(&version.id().to_string()))
     }
 
+    /// Returns `true` if this store has signed any version of a draft's group.
+    pub fn has_signed_in_group(&self, draft: &Document) -> Result<bool> {
+        Ok(self.signed_file().read::<BTreeSet<GroupId>>()?.contains_key(&group_record(draft)))
+    }
+
     pub fn remember_signature(&self, draft: &Document) -> Result<()> {
-        let Some(previous) = draft.terms().previous else { return Ok(()) };
         self.signed_file().change::<BTreeSet<_>, _>(|all| {
-            all.entry(previous.to_string()).or_default().insert(draft.id())
+            all.entry(group_record(draft)).or_default();
+            if let Some(previous) = draft.terms().previous {
+                all.entry(previous.to_string()).or_default().insert(draft.id());
+            }
         })?;
         Ok(())
     }
+}
+
+fn group_record(version: &Document) -> String {
+    format!("group {}", version.first())
 }
 
 /// Returns the error for a split whose branches end with these versions.

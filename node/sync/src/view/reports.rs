@@ -1,13 +1,21 @@
 //! Finds the members' signed results for a name, and asks [`trust::results::verdict`] whether they
 //! suffice.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use attest::{
-    feed_checkpoint::FeedCheckpoint, group::Membership, judgement::TrustState, outline::Outline,
+    feed_checkpoint::FeedCheckpoint,
+    group::Membership,
+    judgement::TrustState,
+    outline::Outline,
+    skipped_feed::{self, SkippedFeed},
 };
 use protocol::{
-    evidence::KeyProofs, id::NarHash, key::AttesterKey, output::Output, statement::Signed,
+    evidence::KeyProofs,
+    id::{ActionId, NarHash},
+    key::AttesterKey,
+    output::Output,
+    statement::Signed,
 };
 use store::Store;
 use tracing::debug;
@@ -23,7 +31,7 @@ use trust::{
     verdict::Verdict,
 };
 
-use crate::{GroupClient, PageStore, Result, checkpoints::Gaps};
+use crate::{GroupClient, PageStore, Result, checkpoints::Gaps, disputes};
 
 /// Number of statements at the end of a feed that count as recent.
 const RECENT_STATEMENTS: u64 = 1024;
@@ -33,13 +41,14 @@ pub struct Reports {
     pub pages: PageStore,
     pub trust: TrustState,
     pub signatures: Vec<Signature>,
+    /// The actions that these or earlier reports have listed as disputed.
+    disputed: BTreeSet<ActionId>,
     checkpoints: Vec<FeedCheckpoint>,
 }
 
 /// A package that the members' signed results accept.
 pub struct Accepted {
     pub set: NarHash,
-    /// The name of the results, which differs from the requested one if that is an alias.
     pub name: String,
     pub details: Details,
     pub supports: Vec<Support>,
@@ -68,20 +77,20 @@ impl GroupClient {
         let trust = self.trust_state_in(group, Gaps::Reported, store, &[])?;
         let page_store = self.pages(store);
         let keys = Vec::from_iter(trust.voters().keys().map(|(key, _)| *key));
-        let checkpoints = self.checkpoints(store, keys.clone())?;
+        let mut skipped = skipped_feed::load_all(store, keys.clone())?;
 
         let mut signatures = Vec::new();
         let mut stored = Vec::new();
         for key in keys {
-            let checkpoint =
-                checkpoints.iter().find(|checkpoint| checkpoint.head().attester() == key);
-            let len =
-                checkpoint.map_or(store.head(&key)?.len(), |checkpoint| checkpoint.head().len());
+            let feed = skipped.get(&key);
+            let checkpoint = feed.and_then(|feed| feed.checkpoint.as_ref());
+            let len = feed.map_or(store.head(&key)?.len(), SkippedFeed::covered_len);
 
             // The entries that this machine has not seen may have a later report.
-            let proven = KeyProofs::from_iter(&store.key_evidence(&key)?)
-                .head
-                .map_or(0, |head| head.entries());
+            let head = KeyProofs::from_iter(&store.key_evidence(&key)?).head;
+            let proven = feed
+                .map_or(0, |feed| feed.known.proven_len())
+                .max(head.map_or(0, |head| head.entries()));
             if proven > len && entry_counts(&trust, &key, len) {
                 signatures.push(Signature { key, page: None, report: None });
             } else if let Some(checkpoint) = checkpoint {
@@ -100,7 +109,10 @@ impl GroupClient {
 
         let mut signers = Vec::from_iter(signatures.iter().map(|signature| signature.key));
         signers.extend(stored.iter().map(|signed| signed.statement().attester));
-        signatures.retain(|signature| !is_replaced(&trust, signature.key, &signers));
+        // The unknown end of a retired key's feed may have a dissent, whoever has signed since.
+        signatures.retain(|signature| {
+            signature.page.is_none() || !is_replaced(&trust, signature.key, &signers)
+        });
         stored.retain(|signed| !is_replaced(&trust, signed.statement().attester, &signers));
 
         let pages = Vec::from_iter(
@@ -112,13 +124,27 @@ impl GroupClient {
             let report = report.filter(|report| report.seq == statement.seq);
             signatures.push(Signature { key: statement.attester, page: Some(*page), report });
         }
-        Ok(Reports { pages: page_store, trust, signatures, checkpoints })
+
+        // A store with all votes knows each dispute by itself.
+        let checkpoints =
+            Vec::from_iter(skipped.values_mut().filter_map(|feed| feed.checkpoint.take()));
+        let mut disputed = BTreeSet::new();
+        if !checkpoints.is_empty() {
+            disputed = self.remember_disputes(signatures.iter().flat_map(|last| &last.report))?;
+        }
+        if disputed.len() >= disputes::REMEMBERED_MAX {
+            signatures
+                .iter_mut()
+                .flat_map(|last| &mut last.report)
+                .for_each(|report| report.disputed = None);
+        }
+        Ok(Reports { pages: page_store, trust, signatures, disputed, checkpoints })
     }
 }
 
 impl Reports {
     pub fn verifier(&self) -> Verifier<'_> {
-        self.trust.verifier(&self.signatures)
+        self.trust.verifier(&self.signatures, &self.disputed)
     }
 
     /// Returns `true` if there are reports, and none of them knows of a dispute.
@@ -126,7 +152,7 @@ impl Reports {
         let mut reports = self.signatures.iter().flat_map(|signature| &signature.report);
         let has_dispute = reports
             .any(|report| report.disputed.as_ref().is_none_or(|actions| !actions.is_empty()));
-        if self.signatures.is_empty() || has_dispute {
+        if self.signatures.is_empty() || has_dispute || !self.disputed.is_empty() {
             return false;
         }
 
@@ -172,10 +198,10 @@ impl Reports {
         page::parse(&self.pages.load_details(page).ok_or(Doubt::Withheld)?).ok_or(Doubt::Entries)
     }
 
-    /// Judges the package with a name, or with an alias.
+    /// Judges the package with a name.
     pub fn judge(&self, set: &PackageSet, name: &str) -> Judged {
         match self.verifier().find(&|pages| self.pages.load(pages), set, name) {
-            Ok(Found { name, offer, supports }) => self.accept(&set.nar, name, &offer, supports),
+            Ok(Found { offer, supports }) => self.accept(&set.nar, name.into(), &offer, supports),
             Err(doubt) => Ok(Err(doubt)),
         }
     }

@@ -61,7 +61,7 @@ impl Call {
     /// Returns `None` if the name is no package, or if an older catalogue has no descriptions.
     fn offered_entry(&self, set: &PackageSet, attribute: &str) -> Result<Option<Entry>> {
         let Some(asked) = self.offer(set, attribute)? else { return Ok(None) };
-        let name = asked.same_as.unwrap_or_else(|| attribute.into());
+        let name = asked.alias_of().unwrap_or(attribute).to_owned();
         let Some(Offer {
             is_package: true, about: Some(about), version, description, access, ..
         }) = self.offer(set, &name)?

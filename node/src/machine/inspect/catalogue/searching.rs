@@ -41,7 +41,7 @@ impl Match {
 
 /// Returns the packages that the members of the group build.
 pub fn group_packages(call: &Call) -> Result<Vec<Match>> {
-    let Some(group) = call.machine.group()? else { return Ok(Vec::new()) };
+    let Some(set) = call.offline_client().current_set()? else { return Ok(Vec::new()) };
     let all = call.builtin_matches()?;
     let by_name = all.iter().flat_map(|package| {
         package.aliases.iter().chain([&package.name]).map(move |name| (name, package))
@@ -58,7 +58,7 @@ pub fn group_packages(call: &Call) -> Result<Vec<Match>> {
             description: String::new(),
         })
     };
-    Ok(call.with_list(group.packages(attest::now()))?.attributes.iter().map(describe).collect())
+    Ok(call.with_list(&set)?.attributes.iter().map(describe).collect())
 }
 
 /// Returns the name or the alias of a built-in package that `word` may stand for.
@@ -115,8 +115,10 @@ impl Call {
 
         // Only a package whose version has changed recently is worth the members' tables.
         let mut changed = BTreeSet::new();
-        let earlier = self.offline_client().known_sets()?.into_iter().skip(1).take(RECENT_SETS);
-        for set in earlier {
+        let client = self.offline_client();
+        let mut sets = client.usable_sets()?;
+        for _ in 0..=RECENT_SETS {
+            let Some(set) = sets.next_set()? else { break };
             changed.extend(self.changed_names(&set, &current));
         }
 
@@ -193,13 +195,15 @@ impl Call {
 fn catalogue_matches(offers: Offers) -> Vec<Match> {
     let mut aliases = BTreeMap::<String, Vec<String>>::new();
     for (alias, offer) in &offers {
-        if let Some(name) = &offer.same_as {
-            aliases.entry(name.clone()).or_default().push(alias.clone());
+        if let Some(name) = offer.alias_of() {
+            aliases.entry(name.into()).or_default().push(alias.clone());
         }
     }
 
     let described = offers.into_iter().filter(|(_, offer)| {
-        offer.is_package || offer.version.is_some() || offer.description.is_some()
+        let is_described =
+            offer.is_package || offer.version.is_some() || offer.description.is_some();
+        is_described && offer.alias_of().is_none()
     });
     let to_match = |(name, offer): (String, Offer)| Match {
         aliases: aliases.remove(&name).unwrap_or_default(),

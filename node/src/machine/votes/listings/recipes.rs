@@ -9,7 +9,7 @@ use tracing::debug;
 use super::{Listing, Place, remember_actions, sets::group_sets};
 use crate::{
     compat::origins::Selected,
-    install_records::{Basis, InstallRecord},
+    install_records::InstallRecord,
     machine::{
         Call, Error, PackageOrigin, Project, ProjectError, Result,
         package_name::PackageName,
@@ -101,8 +101,13 @@ impl RecipeSearch<'_> {
             return with_author.in_project(&from.into(), &author.reference().to_string());
         }
         let record = InstallRecord::read(machine.home(), self.program);
-        if let Some(basis) = record.as_ref().and_then(|record| record.basis.as_ref()) {
-            return self.in_signed_set(basis);
+        if let Some(record) = &record
+            && let Some(package) = self.in_recorded_set(record)?
+        {
+            return Ok(Some(package));
+        }
+        if record.as_ref().is_some_and(|record| record.basis.is_some()) {
+            return Ok(None);
         }
 
         let found = self.in_project(&from.into(), &from.attribute)?;
@@ -146,7 +151,10 @@ impl RecipeSearch<'_> {
     }
 
     fn in_project(&self, project: &Project, attribute: &str) -> Result<Option<JudgedPackage>> {
-        self.in_origin(self.call.resolve(project, Some(attribute), Mode::Build), attribute)
+        self.in_origin(
+            self.call.unattended().resolve(project, Some(attribute), Mode::Build),
+            attribute,
+        )
     }
 
     fn in_origin(
@@ -157,15 +165,14 @@ impl RecipeSearch<'_> {
         Ok(self.try_judge(origin, attribute)?.filter(|package| self.is_recipe(package)))
     }
 
-    /// Judges the recipe that the members' signed results name. The outputs that the recipe reads
-    /// may never have been downloaded, so an incomplete evaluation counts as a match too.
-    fn in_signed_set(&self, basis: &Basis) -> Result<Option<JudgedPackage>> {
+    /// Judges the recipe in the set from which the program was installed. That is its true recipe
+    /// even if it leads to other bytes, because liars may have invented the recorded steps.
+    fn in_recorded_set(&self, record: &InstallRecord) -> Result<Option<JudgedPackage>> {
+        let Some(set) = record.set() else { return Ok(None) };
         // The store may have left the group, and still have its set.
-        let Some(origin) = self.call.set_with_hash(&basis.set)? else { return Ok(None) };
-        let Some(mut package) = self.try_judge(Ok(origin), &basis.name)? else { return Ok(None) };
-        if !package.evaluation.is_incomplete && !self.is_recipe(&package) {
-            return Ok(None);
-        }
+        let Some(origin) = self.call.set_with_hash(&set)? else { return Ok(None) };
+        let attribute = &self.program.from.attribute;
+        let Some(mut package) = self.try_judge(Ok(origin), attribute)? else { return Ok(None) };
 
         package.listed_version = self.program.version.as_ref().map(Name::to_string);
         Ok(Some(package))

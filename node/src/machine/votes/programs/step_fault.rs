@@ -13,18 +13,26 @@ pub(super) struct Situation {
     pub(super) has_other_outputs: bool,
     /// `true` if a builder has got other outputs than the program relies on.
     pub(super) has_dissenters: bool,
+    /// `true` if a builder without a vote has signed that the step fails.
+    pub(super) has_failure: bool,
     pub(super) has_alarm: bool,
     pub(super) is_disputed: bool,
 }
 
 pub(super) fn decide(situation: &Situation) -> Option<FaultKind> {
-    let Situation { source, has_other_outputs, has_dissenters, has_alarm, is_disputed } =
-        *situation;
+    let Situation {
+        source,
+        has_other_outputs,
+        has_dissenters,
+        has_failure,
+        has_alarm,
+        is_disputed,
+    } = *situation;
     let Some(source) = source else {
         if is_disputed && has_dissenters {
             return Some(FaultKind::Disputed);
         }
-        return Some(FaultKind::Unaccepted);
+        return Some(if has_failure { FaultKind::Failed } else { FaultKind::Unaccepted });
     };
 
     if has_other_outputs {
@@ -36,7 +44,7 @@ pub(super) fn decide(situation: &Situation) -> Option<FaultKind> {
     if has_alarm || (source == OutputSource::Local && has_dissenters) {
         return Some(FaultKind::Disputed);
     }
-    None
+    (has_failure && source == OutputSource::Quorum).then_some(FaultKind::Failed)
 }
 
 #[cfg(test)]
@@ -45,7 +53,7 @@ mod tests {
 
     #[test]
     fn each_situation_has_its_fault() {
-        use FaultKind::{Disputed, False, Overruled, Unaccepted};
+        use FaultKind::{Disputed, Failed, False, Overruled, Unaccepted};
 
         let open = Situation::default();
         let built = Situation { source: Some(OutputSource::Local), ..open };
@@ -63,6 +71,10 @@ mod tests {
             (Situation { has_dissenters: true, ..accepted }, None),
             (Situation { has_dissenters: true, has_alarm: true, ..accepted }, Some(Disputed)),
             (Situation { has_dissenters: true, ..built }, Some(Disputed)),
+            // This machine's own build outweighs a failure elsewhere.
+            (Situation { has_failure: true, ..accepted }, Some(Failed)),
+            (Situation { has_failure: true, ..open }, Some(Failed)),
+            (Situation { has_failure: true, ..built }, None),
         ] {
             assert_eq!(decide(&situation), expected, "{situation:?}");
         }

@@ -1,0 +1,143 @@
+//! Keeps a user on the earlier set while too few members have acknowledged the due one (SPEC §24.8).
+//! `last_accepted.rs` does the same for a single package that lacks votes.
+
+use std::time::Duration;
+
+use sync::Depth;
+use tokio::time::Instant;
+use trust::group::PackageSet;
+
+use crate::{
+    install_records::InstallRecord,
+    lag::{Blocker, Lag, Urgency},
+    machine::{
+        Call, PackageOrigin, Project, Result, error::extra::ExtraError, notice::Notice,
+        purpose::SetChoice,
+    },
+};
+
+/// Bounds of the interval between refreshes, which doubles each time.
+const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(1);
+const REFRESH_INTERVAL_MAX: Duration = Duration::from_secs(30);
+
+/// A due set that this machine does not take, although it may have a fix.
+struct UrgentSet {
+    set: PackageSet,
+    urgency: Urgency,
+}
+
+impl Call {
+    /// Returns the due set if the user has already built a package from it. Otherwise, the package
+    /// comes from the `current` set, which fails unless the user consents to missing a possible fix.
+    pub(super) fn instead_of_earlier_set(
+        &self,
+        current: &PackageSet,
+        attribute: &str,
+    ) -> Result<Option<PackageSet>> {
+        let Some(due) = self.held_due_set(current)? else { return Ok(None) };
+        if self.has_program_from(&due, attribute)? {
+            return Ok(Some(due));
+        }
+
+        let Some(UrgentSet { set, urgency }) = self.urgent_set(current)? else { return Ok(None) };
+        let [earlier, later] = [current, &set].map(|set| PackageOrigin::Group(set.clone()));
+        if self.is_offered(&earlier, attribute)? == Some(false) {
+            return match self.is_offered(&later, attribute)? {
+                Some(true) => Err(ExtraError::SetUnacknowledged(attribute.into()).into()),
+                Some(false) | None => Ok(None),
+            };
+        }
+
+        // A description is not worth the download of both sets.
+        let is_describing = self.request.set_choice == SetChoice::Describing;
+        if is_describing || self.is_unchanged(current, &set, attribute) {
+            return Ok(None);
+        }
+
+        let lag = Lag {
+            attribute: attribute.into(),
+            version: self.version_in(current, attribute),
+            blocker: Blocker::Acknowledgements,
+            urgency: Some(urgency),
+        };
+        let is_withdrawn = self.machine.group_files().withdrawn_sets()?.contains(&current.nar);
+        if is_withdrawn || !self.machine.frontend.accepts_lag(&lag) {
+            return Err(ExtraError::SetUnacknowledged(lag.attribute).into());
+        }
+        self.machine.tell(Notice::Behind(&lag));
+        Ok(None)
+    }
+
+    /// Refreshes the group for at most `wait`, until no set with a possible fix is held back.
+    #[doc(hidden)]
+    pub fn await_urgent_set(&self, project: &Project, wait: Duration) -> Result<()> {
+        let end = Instant::now() + wait;
+        let mut interval = REFRESH_INTERVAL_MIN;
+        while project.means_set()
+            && !self.is_offline()
+            && Instant::now() < end
+            && let Some(current) = self.current_set()?
+            && self.urgent_set(&current)?.is_some()
+        {
+            let next = end.min(Instant::now() + interval);
+            self.block_on(async { tokio::time::sleep_until(next).await })?;
+            self.refresh(Depth::Reports)?;
+            interval = REFRESH_INTERVAL_MAX.min(2 * interval);
+        }
+        Ok(())
+    }
+
+    fn held_due_set(&self, current: &PackageSet) -> Result<Option<PackageSet>> {
+        let due = self.machine.group()?.map(|group| group.packages(attest::now()).clone());
+        Ok(due.filter(|due| due.nar != current.nar))
+    }
+
+    fn urgent_set(&self, current: &PackageSet) -> Result<Option<UrgentSet>> {
+        let Some((group, set)) = self.machine.group()?.zip(self.held_due_set(current)?) else {
+            return Ok(None);
+        };
+        if self.machine.group_files().withdrawn_sets()?.contains(&current.nar) {
+            return Ok(Some(UrgentSet { set, urgency: Urgency::Hurried }));
+        }
+
+        let client = self.offline_client();
+        let mut skipped = client.known_sets()?;
+        skipped.truncate(skipped.iter().position(|set| set.nar == current.nar).unwrap_or(1));
+
+        // This reads the versions of all skipped sets.
+        let mut delivered = client.usable_sets()?;
+        delivered.next_set()?;
+        let urgency = self.urgency(&group, &mut delivered, &skipped)?;
+        Ok(urgency.map(|urgency| UrgentSet { set, urgency }))
+    }
+
+    /// Returns `true` if both sets are known to give a package the same derivation and access.
+    fn is_unchanged(&self, before: &PackageSet, after: &PackageSet, attribute: &str) -> bool {
+        if self.version_in(before, attribute) != self.version_in(after, attribute)
+            && after.catalogue().is_some()
+        {
+            return false;
+        }
+
+        let [old, new] = [before, after].map(|set| {
+            self.set_tree(set).ok()?;
+            let evaluation =
+                self.partial_evaluation(&PackageOrigin::Group(set.clone()), attribute)?;
+            let roots = evaluation.roots.into_iter().map(|root| (root.derivation, root.access));
+            (!evaluation.is_incomplete).then(|| Vec::from_iter(roots))
+        });
+        old.is_some() && old == new
+    }
+
+    /// Returns `true` if the user has installed a package of a set with `--no-substitute`. An
+    /// upgrade never returns to a set before that of the installed program.
+    fn has_program_from(&self, set: &PackageSet, attribute: &str) -> Result<bool> {
+        let mut programs = self.machine.profile()?.programs()?.into_values();
+        Ok(programs.any(|program| {
+            let record = || InstallRecord::read(self.machine.home(), &program);
+            program.from.file.is_none()
+                && program.from.attribute == attribute
+                && record().is_some_and(|record| record.set() == Some(set.nar))
+        }))
+    }
+}
