@@ -14,7 +14,7 @@ fn club_with_user() -> Club {
 
 /// Returns the end of the field `agreed` in the JSON of `group show`.
 fn agreed(number: u64) -> String {
-    format!(r#""number":{number}}},"document""#)
+    format!(r#""number":{number}}},"awaited""#)
 }
 
 #[test]
@@ -23,7 +23,7 @@ fn server_that_makes_itself_the_only_member_gets_nothing_accepted() {
     club.ok("sed -i \"s/'first'/'evil'/; s/'1.0'/'2.0'/; s/'third'/'evil'/\" set/build.jsonnet
         alice group change --remove bob carol --packages set --delay 0s --yes; alice group build; push alice");
 
-    club.exits(10, "dave fetch a").has("the last agreed rule").has("run `assize join`");
+    club.exits(10, "dave fetch a").has("(missing: bob, carol)").has("run `assize join`");
     club.exits(10, "dave upgrade").has("can no longer be met");
     club.exits(10, "dave fetch a --policy '2 of alice,bob' || dave fetch a --policy majority");
     club.ok("dave list").has("app  1.0");
@@ -43,7 +43,7 @@ fn new_keys_under_old_names_and_further_members_do_not_count() {
             --mirror $URL/{job1,job2} --packages set --delay 0s --yes --push $DEST/alice | field link >thief
         for who in job1 job2; do $who -q join $(cat thief) -y; done
         for who in alice job1 job2; do $who group build a; push $who; done
-        job1 fetch a");
+        job1 fetch a; push bob carol");
 
     club.exits(10, "dave fetch a").has("no vote yet from carol");
     club.exits(10, "dave fetch a --policy '2 of alice,bob'");

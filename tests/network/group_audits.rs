@@ -114,7 +114,7 @@ fn program_from_replaced_set_keeps_its_own_verdict() {
     let club = club_with_user();
     club.ok(
         "sed -i \"s/'1.0'/'2.0'/; s/'third'/'fourth'/; s|/in/program|/in/files|\" set/build.jsonnet
-             change --packages set --delay 0s; push alice",
+             change --packages set --delay 0s; push alice bob",
     );
     club.ok("dave why app").has("app 1.0: alice, bob and carol");
     club.exits(10, "dave why --builtin app").has("the group has built `app` 1.0 from other inputs");
@@ -146,6 +146,7 @@ fn package_whose_recipe_reads_an_output_is_judged_without_an_installation() {
 fn dissent_about_an_output_that_a_recipe_reads_concerns_its_package() {
     let club = club_with_user();
     club.ok(r#"echo '{"dissent": "alarm"}' >alarm.json; change --policy alarm.json; push alice"#);
+    club.ok("dave join --yes");
     lie(&club, action_of(&club, "plan"));
     club.ok("dave audit list").has("app 1.0").has("plan").lacks("unnamed");
     club.ok("dave why app").has("app 1.0 (step plan): ").has("carol got other bytes");

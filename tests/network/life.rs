@@ -37,7 +37,8 @@ fn nodes_supply_a_user_report_a_liar_and_go_on_without_her() {
         .has("bob: got the same result")
         .has("carol: got a different result");
 
-    club.ok("alice group change --remove carol --yes; join erin; erin fetch b -o b --wait 300; cat b/text").has("second");
+    club.exits(11, "alice group change --remove carol --yes; join erin; erin fetch b --wait 300");
+    club.ok("bob node start; eventually eval 'bob join --yes | grep \"version 2\"'; eventually erin fetch b -o b; cat b/text").has("second");
     club.ok("erin trust list").has("bob").lacks("carol");
 }
 

@@ -2,7 +2,9 @@
 
 use std::fs;
 
+use node::{attest::group::GroupFile, key::Keys};
 use tests::{Sandbox, machine::Machine, repository};
+use trust::group::{Document, Terms};
 
 use super::servers::Host;
 
@@ -25,7 +27,8 @@ local write(name, text) = assize.tools(assize.source('files.wasm'), null).write(
 }";
 
 /// `alice build` runs `assize build` as Alice, and `later=+4d alice build` does so in four days.
-/// `field NAME` prints the first text with that name in some JSON.
+/// `field NAME` prints the first text with that name in some JSON. `new_version 2.0` gives `app` that
+/// version, and other bytes.
 const PEOPLE: &str = r#"
 as() { ASSIZE_HOME=$TOP/$1 ASSIZE_CACHE=${cache-$TOP/$1} ${later:+faketime -f $later} assize "${@:2}"; }
 for who in alice bob carol dave erin job1 job2 job3; do
@@ -39,6 +42,7 @@ get() { curl -fsS "$URL/$1"; }
 feed() { echo feeds/$($1 key show | cut -d: -f2); }
 archive() { echo archives/$(alice -q build $1 | cut -c5-56).zst; }
 push() { for who; do $who -q push $DEST/$who >/dev/null; done; }
+new_version() { sed -i -E "s/version: '[0-9.]+'/version: '$1'/; s/write[(]'part', '[^']*'/write('part', '$1'/" set/build.jsonnet; printf '\0\4\3%s' $1 >>set/app.wasm; }
 change() { alice -q group draft "$@" >club.group; alice -q group sign club.group -y; alice -q join club.group -y; }
 join() { $1 -q join "$(cat link)" -y; }
 save() { for path in heads $(feed alice; feed bob; feed carol); do get $1/$path | install -D /dev/stdin saved/$path; done; }
@@ -108,6 +112,23 @@ impl Club {
         let mut machine = Machine::new(ASSIZE);
         machine.sandbox = Sandbox::new(ASSIZE).with_home(&self.sandbox.project().join(name));
         machine
+    }
+
+    /// Lets Alice's key sign a changed successor of her version, and puts it on her mirror.
+    pub(crate) fn forge_version(&self, change: impl FnOnce(&mut Terms)) -> Document {
+        let home = self.sandbox.project().join("alice");
+        let chain = GroupFile::new(&home).read().unwrap().unwrap().chain;
+        let mut terms = chain.current().next_terms();
+        change(&mut terms);
+
+        let key = Keys::new(&home).load().unwrap().unwrap();
+        let mut version = Document::draft(&terms, None).unwrap();
+        version
+            .add_signature(key.attester(), key.sign_message(&version.message()).unwrap())
+            .unwrap();
+        self.sandbox.write("forged.group", version.to_string());
+        self.ok(&format!("put alice/group/{} forged.group", terms.number));
+        version
     }
 
     /// Lets a member sign that `b` has the output of `a`.

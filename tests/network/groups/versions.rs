@@ -62,7 +62,7 @@ fn admin_and_users_see_each_changed_package() {
     club.ok("dave --json group show | jq -c '.data.waiting.packages[0]'")
         .has(r#""before":"1.0""#)
         .has(r#""after":"2.0""#);
-    club.ok("publish --delay 0s; erin search").has("applies at once:\n  fmt 1.0 → 2.0");
+    club.ok("publish --delay 0s; erin search").has("is due:\n  fmt 1.0 → 2.0");
     club.ok("dave upgrade").has("changed fmt  1.0 → 2.0").lacks("new package set is waiting");
 }
 

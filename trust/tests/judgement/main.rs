@@ -3,6 +3,8 @@
 //! * [`counting`]: regression tests for vote-counting bugs found in other systems.
 //! * [`chains`]: keys with successors, and names with the same successor.
 //! * [`groups`]: changes of the members, and the agreed rule.
+//! * [`sets`]: confirmed and withdrawn sets.
+//! * [`known_entries`]: a client's memory of a feed that it skips.
 //! * [`policies`]: the policy language.
 //! * [`manual`]: the examples in `docs/policy.md`.
 //! * [`resolution`]: whole derivation graphs.
@@ -16,10 +18,12 @@ mod coalitions;
 mod counting;
 mod disputes;
 mod groups;
+mod known_entries;
 mod manual;
 mod oracle;
 mod policies;
 mod resolution;
 mod results;
+mod sets;
 mod support;
 mod tables;

@@ -9,9 +9,10 @@ use protocol::{
     evidence::Evidence,
     feed::SignedHead,
     id::{ActionId, DerivationId},
+    key::AttesterKey,
     name::Name,
     output::{Output, Outputs},
-    statement::{Attestation, Body, Platform, Signed},
+    statement::{Attestation, Body, Platform, Signed, succession},
 };
 use serde_json::{Value, json};
 use store::Store;
@@ -27,7 +28,7 @@ pub(crate) const ALICE: usize = 0;
 pub(crate) const BOB: usize = 1;
 pub(crate) const CAROL: usize = 2;
 
-const ACTION: ActionId = ActionId::from_bytes([1; 32]);
+pub(crate) const ACTION: ActionId = ActionId::from_bytes([1; 32]);
 
 pub(crate) struct Group {
     directory: TempDir,
@@ -35,6 +36,7 @@ pub(crate) struct Group {
     store: Store,
     /// Alice is also the admin.
     pub(crate) keys: [KeyFile; 3],
+    retired: Vec<AttesterKey>,
     pub(crate) chain: Chain,
     pub(crate) set: PackageSet,
     pages: NewPages,
@@ -93,6 +95,7 @@ impl Group {
             chain: Chain::new(signed(&terms, &keys[ALICE]), now()).unwrap(),
             directory,
             keys,
+            retired: Vec::new(),
             set,
             pages,
         }
@@ -117,7 +120,7 @@ impl Group {
         self.pages.add(&content)
     }
 
-    fn vote(action: ActionId, outputs: Outputs) -> Body {
+    pub(crate) fn vote(action: ActionId, outputs: Outputs) -> Body {
         let platform = Platform { arch: name("x86_64"), os: name("linux"), engine: name("test") };
         Body::Built(Attestation { action, outputs, execution_proof: None, platform })
     }
@@ -135,9 +138,26 @@ impl Group {
 
     /// Lets a member vote for a program, and sign a report with it. Returns the report's page.
     pub(crate) fn build(&mut self, member: usize, content: &str) -> Output {
-        let outputs = Outputs::from([(name("out"), self.program(content))]);
-        let votes = self.sign(member, [Self::vote(ACTION, outputs.clone())]);
+        let outputs = self.outputs(content);
+        let vote = self.sign(member, [Self::vote(ACTION, outputs)]).remove(0);
+        let report = self.report_with(&vote);
+        self.sign_report(member, report)
+    }
 
+    pub(crate) fn outputs(&mut self, content: &str) -> Outputs {
+        Outputs::from([(name("out"), self.program(content))])
+    }
+
+    /// Returns a report without results or disputes. Its signer must still set `seq`.
+    pub(crate) fn empty_report(key: AttesterKey) -> Report {
+        Report { keys: vec![key], disputed: Some(BTreeSet::new()), ..Report::default() }
+    }
+
+    /// Like [`Group::empty_report`], with the result that a vote stands for.
+    pub(crate) fn report_with(&mut self, vote: &Signed) -> Report {
+        let Body::Built(Attestation { outputs, .. }) = vote.statement().body.clone() else {
+            panic!("no vote");
+        };
         let step =
             Step { name: name("app"), action: ACTION, outputs, is_fetch: false, is_read: false };
         let package = Package {
@@ -148,24 +168,33 @@ impl Group {
             description: None,
             access: Vec::new(),
         };
-        let details = Details { package, steps: vec![step], bill: Value::Null };
-        let page = self.pages.add(&details);
-        let result = SignedResult::from_votes(page, &details.steps, &Default::default(), |_| {
-            Ok::<_, ()>(votes.clone())
-        });
 
-        let key = self.keys[member].attester();
-        let report = Report {
-            seq: self.store.head(&key).unwrap().len(),
-            keys: vec![key],
-            tables: [(self.set.nar, table(&mut self.pages, json!(result.unwrap().unwrap())))]
-                .into(),
-            disputed: Some(BTreeSet::new()),
-            ..Report::default()
-        };
-        let page = self.pages.add(&report);
-        self.sign(member, [results::statement(self.chain.current(), page)]);
+        let details = self.pages.add(&Details { package, steps: vec![step], bill: Value::Null });
+        let result = SignedResult { details, vote: vote.into(), has_proofs: false };
+        let tables = [(self.set.nar, table(&mut self.pages, json!(result)))].into();
+        Report { tables, ..Self::empty_report(vote.statement().attester) }
+    }
+
+    /// Returns the page of a report, and the statement that signs it as the entry `seq`.
+    pub(crate) fn report_at(&mut self, seq: u64, report: Report) -> (Output, Body) {
+        let page = self.pages.add(&Report { seq, ..report });
+        (page, results::statement(self.chain.current(), page))
+    }
+
+    pub(crate) fn sign_report(&mut self, member: usize, report: Report) -> Output {
+        let seq = self.store.head(&self.keys[member].attester()).unwrap().len();
+        let (page, statement) = self.report_at(seq, report);
+        self.sign(member, [statement]);
         page
+    }
+
+    /// Lets a member continue with a new key. Returns the retired one.
+    pub(crate) fn rotate(&mut self, member: usize) -> KeyFile {
+        let new = KeyFile::generate().unwrap();
+        self.sign(member, [succession_to(&self.keys[member], &new)]);
+        let old = std::mem::replace(&mut self.keys[member], new);
+        self.retired.push(old.attester());
+        old
     }
 
     /// Returns what an honest mirror has now.
@@ -180,7 +209,7 @@ impl Group {
         push::archives(&to, &self.store, &Vec::from_iter(self.pages.0.keys().copied())).unwrap();
         push::documents(&to, &self.chain).unwrap();
 
-        let keys = self.keys.each_ref().map(KeyFile::attester);
+        let keys = self.keys.iter().map(KeyFile::attester).chain(self.retired.clone());
         for key in &self.keys {
             let head = self.store.head(&key.attester()).unwrap();
             self.store
@@ -205,4 +234,10 @@ fn read_files(directory: &Path, prefix: &str, files: &mut Files) {
             files.insert(path, fs::read(entry.path()).unwrap());
         }
     }
+}
+
+pub(crate) fn succession_to(old: &KeyFile, new: &KeyFile) -> Body {
+    let both = succession(&old.attester(), &new.attester());
+    let consent = new.sign_message(&[b"assize 2026-11 succession\n", &both[..]].concat()).unwrap();
+    Body::Succeed { successor: new.attester(), consent }
 }

@@ -1,6 +1,7 @@
 //! Tests the client alone, against sources that withhold, replay and fork.
 
 mod group;
+mod memory;
 mod source;
 mod user;
 

@@ -25,21 +25,23 @@ pub(crate) enum Party {
     /// A further key of the attacker.
     Puppet,
     User,
+    /// The key with which Bob continues after a rotation.
+    Successor,
 }
 
 impl Party {
-    const ALL: [Self; 5] = [Self::Alice, Self::Bob, Self::Carol, Self::Puppet, Self::User];
+    const ALL: [Self; 6] = [Self::Alice, Self::Bob, Self::Carol, Self::Puppet, Self::User, Self::Successor];
 
     pub(crate) fn name(self) -> Name {
         Name::new(format!("{self:?}").to_lowercase()).unwrap()
     }
 
-    fn signing_key(self) -> SigningKey {
+    pub(crate) fn signing_key(self) -> SigningKey {
         SigningKey::from_bytes(&[self as u8 + 1; 32])
     }
 
     pub(crate) fn key(self) -> AttesterKey {
-        static KEYS: LazyLock<[AttesterKey; 5]> =
+        static KEYS: LazyLock<[AttesterKey; 6]> =
             LazyLock::new(|| Party::ALL.map(|party| party.signing_key().attester()));
         KEYS[self as usize]
     }
@@ -58,6 +60,8 @@ pub(crate) enum Change {
     Remove(Party),
     /// Lets the vote of any one member suffice.
     OneVote,
+    /// Lets a dissent stop nothing.
+    IgnoreDissent,
     /// Gives the puppet the name of another member.
     Impersonate,
     /// Makes Alice the only member.
@@ -97,6 +101,7 @@ fn apply(last: &Document, change: Change) -> Document {
             secret = Secret([terms.number as u8; 32]);
         }
         Change::OneVote => terms.policy["rule"]["atLeast"] = json!(1),
+        Change::IgnoreDissent => terms.policy["dissent"] = json!("ignore"),
         Change::TakeOver => members.retain(|name, _| name == "alice"),
     }
 
@@ -105,14 +110,14 @@ fn apply(last: &Document, change: Change) -> Document {
     sign(&terms, secret)
 }
 
-fn sign(terms: &Terms, secret: Secret) -> Document {
+pub(crate) fn sign(terms: &Terms, secret: Secret) -> Document {
     let mut document = Document::draft(terms, Some(secret)).unwrap();
     let signature = Signature::sign_message(&Party::Alice.signing_key(), &document.message());
     document.add_signature(Party::Alice.key(), signature).unwrap();
     document
 }
 
-fn first_terms() -> Terms {
+pub(crate) fn first_terms() -> Terms {
     let members = [Party::Alice, Party::Bob, Party::Carol];
     let attesters = members.map(|party| (party.name().to_string(), json!({ "key": party.key() })));
     let addresses = vec!["/ip4/192.0.2.1/tcp/4720".into()];

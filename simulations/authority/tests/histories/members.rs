@@ -1,4 +1,5 @@
-//! The steps that the parties can take, and the properties that must hold after each.
+//! A model of the changes of members and policies: the parties' steps, and the properties that must
+//! hold after each.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -115,7 +116,7 @@ impl State {
             return (policy, voters);
         }
         let (agreed, earlier) = compile(&chain.versions()[self.agreed]);
-        (policy.with_agreed(agreed, &earlier, &voters), voters)
+        (policy.with_agreed(agreed, &earlier, &voters), voters.with_agreed(earlier))
     }
 }
 
@@ -126,11 +127,16 @@ fn compile(version: &Document) -> (Policy, Voters) {
 }
 
 /// Returns `true` if the votes of `parties` alone get an output accepted.
-fn accepts((policy, voters): &(Policy, Voters), parties: &[Party]) -> bool {
+fn accepts(rule: &(Policy, Voters), parties: &[Party]) -> bool {
+    accepts_despite(rule, parties, None)
+}
+
+/// Like [`accepts`], if a further party has voted for another output.
+fn accepts_despite((policy, voters): &(Policy, Voters), parties: &[Party], dissenter: Option<Party>) -> bool {
     let name = Name::out();
     let action = ActionId::from_bytes([1; 32]);
-    let result = ClaimedResult::Built {
-        outputs: [(name.clone(), Output { nar: NarHash::from_bytes([2; 32]), size: 1 })].into(),
+    let result = |byte| ClaimedResult::Built {
+        outputs: [(name.clone(), Output { nar: NarHash::from_bytes([byte; 32]), size: 1 })].into(),
         execution_proof: None,
         platform: Platform { engine: name.clone(), arch: name.clone(), os: name.clone() },
     };
@@ -138,10 +144,11 @@ fn accepts((policy, voters): &(Policy, Voters), parties: &[Party]) -> bool {
         action,
         attester: party.key(),
         seq: 0,
-        result: result.clone(),
+        result: result(if dissenter == Some(*party) { 3 } else { 2 }),
     };
 
-    let claims = voters.claims(&action, None, &Vec::from_iter(parties.iter().map(claim)), None);
+    let votes = Vec::from_iter(parties.iter().chain(&dissenter).map(claim));
+    let claims = voters.claims(&action, None, &votes, None);
     matches!(decide(&claims, &policy.for_package(&name)), Outcome::Accepted { .. })
 }
 
@@ -169,7 +176,7 @@ impl Model for Group {
             let mut changes = Vec::from_iter(removable.map(Change::Remove));
             changes.extend((!is_member(Party::Puppet)).then_some(Change::Add));
             if state.broken == Party::Alice {
-                changes.extend([Change::OneVote, Change::TakeOver]);
+                changes.extend([Change::OneVote, Change::TakeOver, Change::IgnoreDissent]);
                 changes.extend((!is_member(Party::Puppet)).then_some(Change::Impersonate));
             }
             steps.extend(changes.into_iter().map(Step::Sign));
@@ -240,6 +247,15 @@ impl Model for Group {
         vec![
             Property::always(NO_FALSE_BYTES, |group: &Self, state: &State| {
                 !accepts(&state.user_policy(group.rules), &state.attackers())
+            }),
+            Property::always("the dissent of an agreed member stops an output", |group: &Self, state: &State| {
+                let chain = state.chain(Party::User);
+                let agreed = &chain.versions()[state.agreed];
+                let can_dissent = agreed.member(&[Party::Bob.key()]).is_some() && agreed.terms().policy["dissent"] == "hold";
+                let others = [Party::Alice, Party::Carol, Party::Puppet];
+                group.rules == Rules::AdminsDecide
+                    || !can_dissent
+                    || !accepts_despite(&state.user_policy(group.rules), &others, Some(Party::Bob))
             }),
             Property::always(
                 "one added or removed member needs no question",
