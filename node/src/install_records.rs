@@ -45,6 +45,9 @@ pub(crate) struct InstallRecord {
     /// The group's set, if the installation has evaluated one. Version 0.6.0 has not saved it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     set: Option<NarHash>,
+    /// `true` if these steps from the set have replaced others, which the members' entries listed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_corrected: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -129,6 +132,7 @@ impl InstallRecord {
             is_detached: false,
             basis: None,
             set: None,
+            is_corrected: false,
         }
     }
 

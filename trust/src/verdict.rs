@@ -238,7 +238,7 @@ pub fn judge(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Verdict {
         sides: described,
         rule,
         missing: missing.into_iter().map(|voter| voter.name().clone()).collect(),
-        excluded: claims.excluded.clone(),
+        excluded: agreed::with_removed_failures(claims),
         unknown_keys: claims.unknown_keys,
     };
     Verdict { outcome, reasoning }

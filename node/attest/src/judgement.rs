@@ -163,6 +163,13 @@ pub trait Excerpts: Send + Sync {
     fn remembered(&self) -> Vec<&Signed> {
         Vec::new()
     }
+
+    /// Returns `true` if the store's copy of a feed does not reach a known succession. A thief of
+    /// the retired key may have signed that copy.
+    #[doc(hidden)]
+    fn is_unlinked(&self, _key: &AttesterKey) -> bool {
+        false
+    }
 }
 
 /// The claims from a release file, by action.
@@ -477,7 +484,10 @@ impl OutputLookup for Knowledge<'_> {
         let Some(light) = light else { return Ok(Vec::new()) };
 
         let detached = self.detached.get(action).into_iter().flatten().cloned();
-        let stored = self.store.claims(action)?;
+        let mut stored = self.store.claims(action)?;
+        if let Some(excerpts) = self.excerpts {
+            stored.retain(|signed| !excerpts.is_unlinked(&signed.statement().attester));
+        }
         let claims = stored.iter().chain(&light).filter_map(ActionClaim::from_statement);
         Ok(claims.chain(detached).collect())
     }

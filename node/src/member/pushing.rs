@@ -205,6 +205,9 @@ impl Push {
             Some(key) => trust.voters().name_of(&key.attester()).cloned(),
             None => group.as_ref().and_then(|group| group.member(&own)).cloned(),
         };
+        if let (Some(_), Some(chain), Some(member)) = (&builder, chain, &member) {
+            set_review::warn_if_new(call, store, chain, member)?;
+        }
         let builder_statements = match chain {
             Some(chain) => statements::for_builder(&call.machine, chain)?,
             None => Vec::new(),

@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use attest::{confirmed_sets, group::Membership, summary::Acknowledged};
+use attest::{agreement::Agreement, confirmed_sets, group::Membership, summary::Acknowledged};
 use protocol::{id::NarHash, name::Name};
 use store::Store;
 use trust::group::{Chain, Document, PackageSet};
@@ -38,6 +38,20 @@ pub(crate) fn warn(call: &Call, store: &Arc<Store>, member: &Name) -> Result<()>
     Ok(())
 }
 
+/// Like [`warn`], for a key from a file, if it is about to acknowledge the group's last version.
+pub(crate) fn warn_if_new(
+    call: &Call,
+    store: &Arc<Store>,
+    chain: &Chain,
+    member: &Name,
+) -> Result<()> {
+    let signed = acknowledgements(&call.read_only_view(chain.current()), store, chain, member)?;
+    if signed.iter().any(|entry| entry.version == chain.current().acknowledgement()) {
+        return Ok(());
+    }
+    warn(call, store, member)
+}
+
 /// Like [`review`], if this machine is a member.
 pub fn review_own(call: &Call, store: &Arc<Store>) -> Result<Vec<SetAlert>> {
     let Some(group) = call.machine.group()? else { return Ok(Vec::new()) };
@@ -52,14 +66,14 @@ fn review(call: &Call, store: &Arc<Store>, member: &Name) -> Result<Vec<SetAlert
     };
     let reader = call.read_only_view(chain.current());
     let acknowledgements = acknowledgements(&reader, store, &chain, member)?;
-    let chosen = confirmed_sets::read(call.machine.home(), &chain)?.chosen(&chain).terms().number;
+    let known = last_own_version(call, &chain)?;
 
     let mut alerts = Vec::new();
     for set in &chain.current().terms().packages {
         let alert = |fault| SetAlert { set: set.nar, fault };
         alerts.extend(content_fault(&reader, set)?.map(alert));
 
-        let announced = announcement(&chain, set).filter(|number| *number > chosen);
+        let announced = announcement(&chain, set).filter(|number| *number > known);
         if announced
             .is_some_and(|number| is_unreviewed(set, number, &acknowledgements, attest::now()))
         {
@@ -67,6 +81,20 @@ fn review(call: &Call, store: &Arc<Store>, member: &Name) -> Result<Vec<SetAlert
         }
     }
     Ok(alerts)
+}
+
+/// Returns the number of the last version that needs no alert: that of the member's first link, or
+/// a later one that the member has both signed and chosen.
+fn last_own_version(call: &Call, chain: &Chain) -> Result<u64> {
+    let (home, keys) = (call.machine.home(), call.machine.keys());
+    let mut own = keys.attesters()?;
+    own.extend(keys.admin()?.map(|key| key.attester()));
+
+    let chosen = confirmed_sets::read(home, chain)?.chosen(chain);
+    if own.iter().any(|key| chosen.is_signed_by(key)) {
+        return Ok(chosen.terms().number);
+    }
+    Ok(Agreement::read(home, chain)?.linked(chain).terms().number)
 }
 
 fn acknowledgements(

@@ -42,7 +42,9 @@ struct CheckpointedFeeds {
     /// The statements that this and earlier feed checkpoints have shown.
     remembered: Vec<Signed>,
     /// The voters whose claims count as unavailable.
-    doubted: Vec<AttesterKey>,
+    doubted: BTreeSet<AttesterKey>,
+    /// The keys with a succession that the store's copy does not reach.
+    unlinked: BTreeSet<AttesterKey>,
     on_missing: Box<dyn Fn(&AttesterKey) + Send + Sync>,
     gaps: Gaps,
 }
@@ -93,6 +95,11 @@ impl Excerpts for CheckpointedFeeds {
     fn remembered(&self) -> Vec<&Signed> {
         self.remembered.iter().collect()
     }
+
+    fn is_unlinked(&self, key: &AttesterKey) -> bool {
+        // Beside reports, stored claims only serve to find a dissent.
+        self.gaps == Gaps::Doubted && self.unlinked.contains(key)
+    }
 }
 
 impl GroupClient {
@@ -121,21 +128,35 @@ impl GroupClient {
         let indexed = Vec::from_iter(light.feeds().into_iter().map(|(head, _)| head));
         let mut checkpoints = Vec::new();
         let mut remembered = Vec::new();
+        let mut doubted = BTreeSet::new();
+        let mut unlinked = BTreeSet::new();
         for (key, feed) in skipped_feed::load_all(store, self.followed_keys(group)?)? {
             remembered.extend(feed.known.statements().cloned());
-            let len = feed.covered_len();
-            if !indexed.iter().any(|head| head.attester() == key && head.len() >= len) {
+            let end = feed.known.end().filter(|_| !feed.stored.has_ended());
+            unlinked.extend(end.map(|_| key));
+
+            let len = feed.covered_len().max(end.unwrap_or(0));
+            let is_indexed = indexed.iter().any(|head| head.attester() == key && head.len() >= len);
+            if !is_indexed && (end.is_some() || feed.checkpoint.is_some()) {
+                doubted.insert(key);
                 checkpoints.extend(feed.checkpoint);
             }
         }
-        let doubted = checkpoints.iter().map(|checkpoint| checkpoint.head().attester()).collect();
 
         let roster = self.roster_in(Some(group))?;
         let observer = self.observer.clone();
         let on_missing = Box::new(move |key: &AttesterKey| {
             observer.notify(Event::VotesUnavailable { key, name: roster.name_of(key) });
         });
-        let feeds = CheckpointedFeeds { light, checkpoints, remembered, doubted, on_missing, gaps };
+        let feeds = CheckpointedFeeds {
+            light,
+            checkpoints,
+            remembered,
+            doubted,
+            unlinked,
+            on_missing,
+            gaps,
+        };
         Ok(Some(Arc::new(feeds)))
     }
 

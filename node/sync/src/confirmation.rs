@@ -61,6 +61,18 @@ impl GroupClient {
         Ok(Some(if is_held { current.clone() } else { due.clone() }))
     }
 
+    /// Returns a set that this machine has left because of a withdrawal, while too few members have
+    /// acknowledged the replacement. An admin could show that withdrawal to one user only.
+    pub fn unseen_withdrawal(&self) -> Result<Option<PackageSet>> {
+        let Some(Membership { chain, .. }) = self.files.membership()? else { return Ok(None) };
+        let confirmed = confirmed_sets::read(&self.files.directory, &chain)?;
+        let choice = confirmed.choice(&chain, attest::now());
+        let Some(withdrawn) = choice.withdrawn else { return Ok(None) };
+
+        let is_held = !choice.passed.is_empty() && self.awaits_confirmation(&chain)?;
+        Ok(is_held.then(|| withdrawn.clone()))
+    }
+
     /// Returns `false` if this machine takes each set as soon as it is due.
     pub(crate) fn awaits_confirmation(&self, chain: &Chain) -> Result<bool> {
         Ok(!self.terms.takes_due_set && !self.files.is_insider(chain)?)
@@ -70,7 +82,9 @@ impl GroupClient {
     pub(crate) fn held_set(&self, trust: &TrustState) -> Result<Option<HeldSet>> {
         let Some(group) = self.files.document()? else { return Ok(None) };
         let due = group.packages(attest::now());
-        if self.current_set()?.is_none_or(|current| current.nar == due.nar) {
+        if self.current_set()?.is_none_or(|current| current.nar == due.nar)
+            && self.unseen_withdrawal()?.is_none()
+        {
             return Ok(None);
         }
         Ok(Some(

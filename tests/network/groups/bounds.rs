@@ -57,7 +57,8 @@ fn earlier_version_needs_consent_after_thirty_days() {
     for members in ["alice bob", "alice"] {
         let club = club();
         club.ok(&format!(
-            "new_version 2.0; change --packages set; push {members}; dave group show"
+            "carol group build app; push carol
+            new_version 2.0; change --packages set; push {members}; dave group show"
         ));
         if members == "alice" {
             club.ok("rm $DEST/alice/group/2");

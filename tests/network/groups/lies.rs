@@ -114,6 +114,11 @@ fn dissent_reaches_the_installation_the_hook_and_the_start() {
     club.ok("hook dave").has(DISPUTED);
     club.ok("seen=$(hook dave 2>/dev/null); dave hook bash --seen \"$seen\"").lacks("warning");
     club.ok("cd project; hook erin").has(DISPUTED);
+    club.ok(
+        "mkdir withheld; for who in alice bob carol; do mv $DEST/$who/feeds withheld/$who; done",
+    );
+    club.ok("erin search exits; cd project; hook erin").has(DISPUTED);
+    club.ok("for who in alice bob carol; do mv withheld/$who $DEST/$who/feeds; done");
     club.ok("dave install app --as other --yes").has(DISPUTED);
 }
 
@@ -134,6 +139,7 @@ fn failed_build_of_a_member_warns_until_this_machine_has_built_the_step() {
     let warning = "the build has failed for carol";
     club.ok("push carol; join erin; erin install app").has(warning);
     club.ok("dave upgrade; start dave").has(warning);
+    club.ok("change --remove carol; push alice; erin upgrade; hook erin").has(warning);
     club.ok("dave audit reproduce app; dave list; hook dave").has("got the same result");
     club.ok("dave list; hook dave").lacks("warning");
 }

@@ -42,7 +42,9 @@ fn set_takes_effect_only_after_a_quorum_has_acknowledged_it() {
     club.ok("new_version 2.0; change --packages set --delay 0s; alice group build; push alice");
 
     for user in ["dave", "erin"] {
-        for command in ["upgrade", "fetch app", "build app", "run app", "shell app -- true"] {
+        for command in
+            ["upgrade", "use app", "fetch app", "build app", "run app", "shell app -- true"]
+        {
             club.exits(10, &format!("{user} {command}")).has(KEPT).has("(missing: bob, carol)");
         }
         club.ok(&format!("{user} upgrade --yes; {user} list")).has("app  1.0").lacks("built");
@@ -175,7 +177,10 @@ fn withdrawn_set_warns_its_users_until_they_upgrade() {
     club.ok("cd project; dave shell -- true").has(WITHDRAWN).has("assize use --update app");
     club.exits(1, "cp -r project other; cd other; erin use").has("which your group has withdrawn");
 
-    club.ok("dave upgrade; erin upgrade").has("2.0 → 1.0");
+    // The admin may have shown the withdrawal to these users only.
+    club.exits(10, "dave upgrade").has("(missing: bob, carol)");
+    club.ok("dave upgrade --yes").has("2.0 → 1.0");
+    club.ok("push bob; erin upgrade").has("2.0 → 1.0");
     club.ok("change; push alice; dave list; erin list").lacks(WITHDRAWN);
     club.ok("alice group show").has("withdrawn the set");
 

@@ -162,11 +162,12 @@ impl ConfirmedSets {
                 } else if withdrawn.contains(&set.nar) {
                     last_withdrawn.get_or_insert(set);
                 } else {
-                    return Choice { current: set, passed };
+                    return Choice { current: set, passed, withdrawn: last_withdrawn };
                 }
             }
         }
-        Choice { current: last_withdrawn.expect("the first version is always confirmed"), passed }
+        let current = last_withdrawn.expect("the first version is always confirmed");
+        Choice { current, passed, withdrawn: None }
     }
 }
 
@@ -176,6 +177,8 @@ pub struct Choice<'c> {
     pub current: &'c PackageSet,
     /// The sets that have come due since, and are not confirmed, newest first.
     pub passed: Vec<&'c PackageSet>,
+    /// The set that the user would take instead if it were not withdrawn.
+    pub withdrawn: Option<&'c PackageSet>,
 }
 
 /// A walk through the versions of a group, from the last to the first.

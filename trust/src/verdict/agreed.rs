@@ -2,7 +2,7 @@
 
 use super::{Outcome, Side, Vote};
 use crate::{
-    ledger::Claims,
+    ledger::{Claims, ExcludedClaim, ExclusionReason},
     policy::{Agreement, Dissent, PackagePolicy, Voter},
 };
 
@@ -57,4 +57,15 @@ pub(super) fn add_removed_dissents(claims: &Claims, sides: &mut Vec<Side>) {
         });
         sides[index].votes.sort_by(|one, other| one.voter.cmp(&other.voter));
     }
+}
+
+/// Returns the excluded claims, with the failures that only the agreed roster knows.
+pub(super) fn with_removed_failures(claims: &Claims) -> Vec<ExcludedClaim> {
+    let mut excluded = claims.excluded.clone();
+    for claim in claims.agreed.iter().flat_map(|agreed| &agreed.excluded) {
+        if matches!(claim.reason, ExclusionReason::Failed { .. }) && !excluded.contains(claim) {
+            excluded.push(claim.clone());
+        }
+    }
+    excluded
 }

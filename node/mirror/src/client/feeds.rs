@@ -9,7 +9,7 @@ use std::{
 use attest::{
     feed_checkpoint::{GAP_MAX, Tail},
     key::{Doubt, Keys},
-    skipped_feed::SkippedFeed,
+    skipped_feed::{RememberError, SkippedFeed, remember},
     summary::Summary,
 };
 use local::cache::Cache;
@@ -21,6 +21,7 @@ use protocol::{
     statement::Signed,
 };
 use store::{IngestError, Kept, LookupError, Store};
+use tracing::warn;
 use trust::{group::Document, limits::SUCCESSIONS_MAX, results::Encoded};
 
 use super::{Mirrors, Outcome, Pace, Problem, excerpts::distrust_key, lock};
@@ -210,6 +211,14 @@ impl Feed<'_> {
         }
         tips.retain(|_, end| feed.bounded(end.len) > feed.stored.len() + GAP_MAX);
         if tips.is_empty() || feed.known.has_rivals() {
+            // The mirrors may yet withhold the entries before a succession.
+            match remember(store, key, &successions) {
+                Ok(()) => {}
+                Err(RememberError::Ingest(error)) => return Err(error),
+                Err(RememberError::Io(error)) => {
+                    warn!(%key, %error, "cannot remember a succession")
+                }
+            }
             return Ok(None);
         }
 

@@ -20,38 +20,44 @@ use crate::{
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const REFRESH_INTERVAL_MAX: Duration = Duration::from_secs(30);
 
-/// A due set that this machine does not take, although it may have a fix.
-struct UrgentSet {
-    set: PackageSet,
+/// The sets that this machine does not take, although they may have a fix.
+struct UrgentSets {
+    sets: Vec<PackageSet>,
     urgency: Urgency,
 }
 
 impl Call {
     /// Returns the due set if the user has already built a package from it. Otherwise, the package
-    /// comes from the `current` set, which fails unless the user consents to missing a possible fix.
+    /// comes from the `current` set, after [`Call::check_earlier_set`].
     pub(super) fn instead_of_earlier_set(
         &self,
         current: &PackageSet,
         attribute: &str,
     ) -> Result<Option<PackageSet>> {
-        let Some(due) = self.held_due_set(current)? else { return Ok(None) };
-        if self.has_program_from(&due, attribute)? {
+        if let Some(due) = self.held_due_set(current)?
+            && self.has_program_from(&due, attribute)?
+        {
             return Ok(Some(due));
         }
+        self.check_earlier_set(current, attribute).map(|()| None)
+    }
 
-        let Some(UrgentSet { set, urgency }) = self.urgent_set(current)? else { return Ok(None) };
-        let [earlier, later] = [current, &set].map(|set| PackageOrigin::Group(set.clone()));
-        if self.is_offered(&earlier, attribute)? == Some(false) {
-            return match self.is_offered(&later, attribute)? {
+    /// Fails if a package of the `current` set may miss a fix, unless the user consents.
+    pub(crate) fn check_earlier_set(&self, current: &PackageSet, attribute: &str) -> Result<()> {
+        let Some(UrgentSets { sets, urgency }) = self.urgent_sets(current)? else { return Ok(()) };
+        let is_offered =
+            |set: &PackageSet| self.is_offered(&PackageOrigin::Group(set.clone()), attribute);
+        if is_offered(current)? == Some(false) {
+            return match is_offered(&sets[0])? {
                 Some(true) => Err(ExtraError::SetUnacknowledged(attribute.into()).into()),
-                Some(false) | None => Ok(None),
+                Some(false) | None => Ok(()),
             };
         }
 
         // A description is not worth the download of both sets.
         let is_describing = self.request.set_choice == SetChoice::Describing;
-        if is_describing || self.is_unchanged(current, &set, attribute) {
-            return Ok(None);
+        if is_describing || sets.iter().all(|set| self.is_unchanged(current, set, attribute)) {
+            return Ok(());
         }
 
         let lag = Lag {
@@ -65,7 +71,7 @@ impl Call {
             return Err(ExtraError::SetUnacknowledged(lag.attribute).into());
         }
         self.machine.tell(Notice::Behind(&lag));
-        Ok(None)
+        Ok(())
     }
 
     /// Refreshes the group for at most `wait`, until no set with a possible fix is held back.
@@ -77,7 +83,7 @@ impl Call {
             && !self.is_offline()
             && Instant::now() < end
             && let Some(current) = self.current_set()?
-            && self.urgent_set(&current)?.is_some()
+            && self.urgent_sets(&current)?.is_some()
         {
             let next = end.min(Instant::now() + interval);
             self.block_on(async { tokio::time::sleep_until(next).await })?;
@@ -92,15 +98,18 @@ impl Call {
         Ok(due.filter(|due| due.nar != current.nar))
     }
 
-    fn urgent_set(&self, current: &PackageSet) -> Result<Option<UrgentSet>> {
-        let Some((group, set)) = self.machine.group()?.zip(self.held_due_set(current)?) else {
+    fn urgent_sets(&self, current: &PackageSet) -> Result<Option<UrgentSets>> {
+        let Some(group) = self.machine.group()? else { return Ok(None) };
+        let client = self.offline_client();
+        let left = client.unseen_withdrawal()?;
+        let sets = Vec::from_iter(self.held_due_set(current)?.into_iter().chain(left.clone()));
+        if sets.is_empty() {
             return Ok(None);
-        };
-        if self.machine.group_files().withdrawn_sets()?.contains(&current.nar) {
-            return Ok(Some(UrgentSet { set, urgency: Urgency::Hurried }));
+        }
+        if left.is_some() || self.machine.group_files().withdrawn_sets()?.contains(&current.nar) {
+            return Ok(Some(UrgentSets { sets, urgency: Urgency::Hurried }));
         }
 
-        let client = self.offline_client();
         let mut skipped = client.known_sets()?;
         skipped.truncate(skipped.iter().position(|set| set.nar == current.nar).unwrap_or(1));
 
@@ -108,7 +117,7 @@ impl Call {
         let mut delivered = client.usable_sets()?;
         delivered.next_set()?;
         let urgency = self.urgency(&group, &mut delivered, &skipped)?;
-        Ok(urgency.map(|urgency| UrgentSet { set, urgency }))
+        Ok(urgency.map(|urgency| UrgentSets { sets, urgency }))
     }
 
     /// Returns `true` if both sets are known to give a package the same derivation and access.

@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 
 use protocol::id::{ActionId, NarHash};
+use run::profile::Installed;
 use sync::Reports;
 use tracing::debug;
-use trust::{ledger::ClaimedResult, results::verdict::Doubt};
+use trust::ledger::ClaimedResult;
 
 use super::{listings::Listing, programs};
 use crate::{
@@ -18,6 +19,10 @@ use crate::{
 /// Returns the faults of the installed programs and of all projects' pinned tools. A failure is only
 /// logged, because the command has done its own work.
 pub fn update(call: &Call) -> Vec<Fault> {
+    // This must not be the command's first use of the network, nor wait for a silent group again.
+    let has_news = call.request.sync_state.last().is_some_and(|last| !last.is_cut_off());
+    let call = &if has_news { call.clone() } else { call.within_store() };
+
     let call = &call.unattended().without_builds();
     suspects(call).and_then(|suspects| programs::faults(call, suspects)).unwrap_or_else(|error| {
         debug!(%error, "cannot judge the installed programs");
@@ -56,7 +61,7 @@ fn suspects(call: &Call) -> Result<Vec<Listing>> {
         let Some(program) = listing.program() else { continue };
         let is_suspect = fault_marks::read(home, &listing.name, program).is_some()
             || InstallRecord::read(home, program)
-                .map_or(Ok(false), |record| signs.concern(&record))?;
+                .map_or(Ok(false), |record| signs.concern(program, &record))?;
         if is_suspect {
             suspects.push(listing);
         }
@@ -73,14 +78,14 @@ struct Signs {
 }
 
 impl Signs {
-    fn concern(&mut self, record: &InstallRecord) -> Result<bool> {
+    fn concern(&mut self, program: &Installed, record: &InstallRecord) -> Result<bool> {
         let may_be_withdrawn = match record.set() {
             Some(set) => self.withdrawn.contains(&set),
-            None => !self.withdrawn.is_empty(),
+            None => !self.withdrawn.is_empty() && programs::may_be_from_set(program),
         };
-        // Invented steps attract no dissent, but an accusation.
+        // Invented steps attract no dissent, but an accusation. Any other doubt can hide that.
         let may_be_invented = record.basis.as_ref().is_some_and(|basis| !basis.is_confirmed)
-            && self.reports.verifier().check() == Err(Doubt::Accusation);
+            && self.reports.verifier().check().is_err();
         if may_be_withdrawn || may_be_invented {
             return Ok(true);
         }

@@ -177,15 +177,23 @@ fn withdrawal(
 
     // Without a recorded set, only the search for the recipe can tell.
     let mut set = record.set();
-    if set.is_none()
+    if let Some(program) =
+        listing.program().filter(|program| set.is_none() && may_be_from_set(program))
         && let Some(package) = listings::judge(call, trust, listing)?
         && let PackageOrigin::Group(found) = package.origin
     {
         set = Some(found.nar);
+        record.clone().with_set(set).save(call.machine.home(), program)?;
     }
 
     let is_withdrawn = set.is_some_and(|set| withdrawn.contains(&set));
     Ok(is_withdrawn.then(|| fault(listing, FaultKind::Withdrawn, last.action, Vec::new())))
+}
+
+/// Returns `false` for a program of the user's own project, and for a signed release.
+pub(super) fn may_be_from_set(program: &Installed) -> bool {
+    program.from.file.is_none()
+        && matches!(PackageName::from_installed(program), Ok(PackageName::Attribute(_)))
 }
 
 fn has_checkpoints(store: &Store) -> bool {
@@ -207,6 +215,13 @@ fn step_faults(trust: TrustState, listing: &Listing, record: &InstallRecord) -> 
     let mut faults = Vec::new();
     for step in &record.steps {
         faults.extend(judge_step(&trust, listing, step)?);
+    }
+
+    // Nobody may have built the true steps yet, but the members' entries are known to be false.
+    for fault in faults.iter_mut().filter(|fault| fault.kind == FaultKind::Unaccepted) {
+        if record.is_corrected {
+            fault.kind = FaultKind::Disputed;
+        }
     }
 
     // The votes in a release file may not be in the store, so their absence is no fault.
@@ -249,7 +264,18 @@ fn judge_with_reports(
         if (is_doubted || !faults.is_empty()) && !call.is_offline() {
             call.load_votes(store)?;
             trust = call.judgement(store, None)?;
-            faults = step_faults(trust.clone(), listing, record)?;
+            let signs =
+                std::mem::replace(&mut faults, step_faults(trust.clone(), listing, record)?);
+
+            // If the sources withhold the votes on a step, the sign of a lie remains.
+            for undecided in faults.iter_mut().filter(|fault| fault.kind == FaultKind::Unaccepted) {
+                let own = signs.iter().filter(|sign| sign.action == undecided.action);
+                if let Some(sign) =
+                    own.min_by_key(|sign| sign.kind).filter(|sign| sign.kind < undecided.kind)
+                {
+                    undecided.clone_from(sign);
+                }
+            }
         }
     }
 

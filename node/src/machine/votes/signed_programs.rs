@@ -152,7 +152,8 @@ impl<'p> SignedProgram<'p> {
             return Ok(None);
         }
 
-        let real = evaluated_record(&package, program.nar).with_set(Some(self.basis.set));
+        let mut real = evaluated_record(&package, program.nar).with_set(Some(self.basis.set));
+        real.is_corrected = true;
         if last.is_some() {
             real.save(call.machine.home(), program)?;
         }

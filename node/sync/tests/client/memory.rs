@@ -3,7 +3,9 @@
 use attest::{key::KeyFile, now};
 use protocol::{
     evidence::{Evidence, MAGIC},
+    feed::Head,
     id::{StatementId, bare},
+    name::Name,
     statement::{Body, Signed, Statement},
 };
 use sync::{Depth, Patience};
@@ -102,6 +104,25 @@ fn retired_key_has_no_vote_in_any_order() {
             );
         }
     }
+}
+
+#[test]
+fn short_feed_of_a_retired_key_has_no_vote_in_the_graph() {
+    let source = Source::new();
+    let (mut group, retired) = rotated_group(&[&source]);
+    let user = User::join(&group);
+    source.serve(&group.files());
+    assert!(user.program().is_err());
+
+    let empty = Head::empty(retired.attester());
+    let body = Group::vote(ACTION, group.outputs("evil"));
+    let first =
+        Statement { attester: retired.attester(), seq: 0, prev: empty.last(), time: now(), body };
+    user.store.ingest([Evidence::Statement(first.sign(&retired).unwrap())]).unwrap();
+    assert_eq!(user.store.claims(&ACTION).unwrap().len(), 2);
+
+    let trust = user.client.trust_state(&user.store, &[]).unwrap();
+    assert_eq!(trust.verdict(&ACTION, &Name::unknown()).unwrap().accepted(), None);
 }
 
 #[test]

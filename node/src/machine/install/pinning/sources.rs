@@ -128,6 +128,12 @@ pub(super) fn choose(
                 return Err(io::Error::from(Fault::Conflicts(conflicts)).into());
             }
         };
+        if !source.is_exact
+            && let Some(current) = call.current_set()?.filter(|set| set.nar == source.set.nar)
+        {
+            call.check_earlier_set(&current, &name)?;
+        }
+
         tools.tools.remove(&name);
         sources.insert(name, source);
     }
