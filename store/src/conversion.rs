@@ -25,3 +25,26 @@ impl Conversion {
         kept.map(|at| bytes[at]).collect()
     }
 }
+
+/// The opposite of [`Conversion::UnixLines`]. It is no variant, because programs match that enum.
+#[doc(hidden)]
+pub struct DosLines;
+
+impl DosLines {
+    /// Like [`Conversion::pattern`].
+    pub fn pattern(path: &[u8]) -> Glob {
+        Glob::new(format!("./DosLines/{}", blake3::hash(path))).expect("a hash is short")
+    }
+
+    /// Turns each LF that stands alone into CRLF.
+    pub fn convert(bytes: &[u8]) -> Vec<u8> {
+        let mut converted = Vec::with_capacity(bytes.len());
+        for byte in bytes {
+            if *byte == b'\n' && converted.last() != Some(&b'\r') {
+                converted.push(b'\r');
+            }
+            converted.push(*byte);
+        }
+        converted
+    }
+}

@@ -228,6 +228,7 @@ impl Store {
             other => other.context("remove", &path)?,
         }
         RetentionMarks::new(&self.home.root).forget_step(hash);
+        self.remove_compressed_copy(hash);
         Ok(true)
     }
 

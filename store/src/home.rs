@@ -12,6 +12,7 @@ use protocol::id::{ActionId, NarHash};
 pub(crate) struct Home {
     pub(crate) root: PathBuf,
     pub(crate) cas: PathBuf,
+    pub(crate) compressed: PathBuf,
     pub(crate) journal: PathBuf,
     pub(crate) index: PathBuf,
     pub(crate) logs: PathBuf,
@@ -32,6 +33,7 @@ impl Home {
         Self {
             root: root.to_owned(),
             cas: path("cas"),
+            compressed: path("compressed"),
             journal: path("journal"),
             index: path("index"),
             logs: path("logs"),

@@ -38,6 +38,7 @@ mod bundle;
 mod check;
 mod client;
 mod client_error;
+mod compressed;
 mod connections;
 mod conversion;
 #[doc(hidden)]
@@ -127,6 +128,8 @@ pub use self::{
     unpack::{UnpackError, UnpackStats, unpack},
     usage::Usage,
 };
+#[doc(hidden)]
+pub use conversion::DosLines;
 
 /// An open store. Until this value is dropped, this process is either the owner of the store or a
 /// client of the owner.

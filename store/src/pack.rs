@@ -25,7 +25,7 @@ use protocol::{
 };
 
 use crate::{
-    Conversion,
+    Conversion, DosLines,
     disk::{DiskError, IoContext as _},
 };
 
@@ -212,7 +212,9 @@ impl<W: Write> Pack<'_, W> {
         let executable = has(Conversion::Executable)
             || trees::is_executable(&metadata) && !has(Conversion::NotExecutable);
         let is_symlink = has(Conversion::Symlink) || trees::is_stand_in(&metadata);
-        if is_symlink || has(Conversion::UnixLines) {
+        let has_dos_lines = !self.conversions.is_empty()
+            && self.conversions.contains(DosLines::pattern(path).as_str());
+        if is_symlink || has_dos_lines || has(Conversion::UnixLines) {
             let mut bytes = Vec::new();
             let read = match metadata.len() {
                 length @ ..=CONVERTED_BYTES_MAX => file.take(length).read_to_end(&mut bytes),
@@ -222,7 +224,11 @@ impl<W: Write> Pack<'_, W> {
             if is_symlink {
                 return self.link_to(path, &bytes);
             }
-            let bytes = Conversion::unix_lines(&bytes);
+            let bytes = if has_dos_lines {
+                DosLines::convert(&bytes)
+            } else {
+                Conversion::unix_lines(&bytes)
+            };
             return self.content(path, executable, bytes.len() as u64, &bytes[..]);
         }
         self.content(path, executable, metadata.len(), file)

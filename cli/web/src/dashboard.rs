@@ -62,7 +62,6 @@ use self::{
     session::Session,
     views::{View, actions, attesters, builds, disagreements, overview, packages, policy},
 };
-use crate::listener::LimitedListener;
 
 pub use self::{live::Live, monitor::Monitor};
 
@@ -201,7 +200,7 @@ impl DashboardState {
             .fallback(async || failed(&CliError::new(Code::NotFound, "page not found")))
             .layer(middleware::from_fn_with_state(self.clone(), admit))
             .with_state(self);
-        axum::serve(LimitedListener::new(listener, CONNECTIONS_MAX), router).await
+        match crate::listener::serve(listener, CONNECTIONS_MAX, router).await {}
     }
 }
 

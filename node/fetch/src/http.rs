@@ -220,8 +220,10 @@ impl Client {
             request = request.header(header::AUTHORIZATION, login);
         } else if let Some((_, login)) = self.login.as_ref().filter(|(to, _)| *to == url.origin()) {
             request = request.header(header::AUTHORIZATION, login);
-        } else if let Some(login) = self.logins.header(url).filter(|_| !self.is_exposed(url)) {
-            request = request.header(header::AUTHORIZATION, login);
+        } else if !self.is_exposed(url) {
+            for (name, secret) in self.logins.headers(url) {
+                request = request.header(name, secret);
+            }
         }
         for (name, value) in &call.headers {
             request = request.header(*name, value);

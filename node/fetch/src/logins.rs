@@ -10,10 +10,13 @@ pub const SECRET_BYTES_MAX: usize = 4096;
 /// The variable with further logins. Each line has an address, a space and a secret.
 pub const VARIABLE: &str = "ASSIZE_LOGINS";
 
+/// The header for a private group's token, if `Authorization` has another login.
+pub const TOKEN_HEADER: &str = "assize-token";
+
 #[derive(Clone, Default)]
 pub struct Logins {
     own: BTreeMap<Url, Login>,
-    /// The value of `Authorization` for each mirror of a private group. The admins have chosen these
+    /// The token for each mirror of a private group. The admins have chosen these
     /// addresses, so they do not count as hosts that the user has allowed.
     of_group: BTreeMap<Url, String>,
 }
@@ -63,21 +66,28 @@ impl Logins {
         Some(())
     }
 
-    /// Adds the token of a private group for one of its mirrors. The user's own logins come first.
+    /// Adds the token of a private group for one of its mirrors.
     #[doc(hidden)]
     pub fn add_for_group(&mut self, address: &str, token: &str) {
-        self.of_group.extend(address.parse().map(|url| (url, format!("Bearer {token}"))));
+        self.of_group.extend(address.parse().map(|url| (url, token.into())));
     }
 
     pub(crate) fn addresses(&self) -> impl Iterator<Item = &Url> {
         self.own.keys()
     }
 
-    /// Returns the value of `Authorization`.
-    pub(crate) fn header(&self, url: &Url) -> Option<&String> {
-        let mut of_group =
-            self.of_group.iter().filter(|(address, _)| url.as_str().starts_with(address.as_str()));
-        self.find(url.as_str()).map(|login| &login.header).or_else(|| Some(of_group.next()?.1))
+    /// Returns the headers with all secrets for an address. The user's login may be for a proxy in
+    /// front of a node, so it does not displace the group's token.
+    pub(crate) fn headers(&self, url: &Url) -> Vec<(&'static str, String)> {
+        let is_below = |address: &Url| url.as_str().starts_with(address.as_str());
+        let token =
+            self.of_group.iter().find(|(address, _)| is_below(address)).map(|(_, token)| token);
+
+        let Some(login) = self.find(url.as_str()) else {
+            return Vec::from_iter(token.map(|token| ("authorization", format!("Bearer {token}"))));
+        };
+        let beside_login = token.map(|token| (TOKEN_HEADER, token.clone()));
+        [("authorization", login.header.clone())].into_iter().chain(beside_login).collect()
     }
 
     /// Returns the source of the secret that applies to an address.
@@ -107,9 +117,10 @@ mod tests {
         let mut logins = Logins::default();
         logins.add("https://a.example/team/", "token", Source::Store).unwrap();
         logins.add("https://a.example/team/b/", "b:c", Source::Variable).unwrap();
-        let header = |url: &str| logins.header(&url.parse().unwrap()).map(String::as_str);
-        assert_eq!(header("https://a.example/team/heads"), Some("Bearer token"));
-        assert_eq!(header("https://a.example/team/b/heads"), Some("Basic Yjpj"));
+        let header =
+            |url: &str| logins.headers(&url.parse().unwrap()).pop().map(|(_, value)| value);
+        assert_eq!(header("https://a.example/team/heads"), Some("Bearer token".into()));
+        assert_eq!(header("https://a.example/team/b/heads"), Some("Basic Yjpj".into()));
         for other in [
             "https://a.example/teams/",
             "https://a.example/team/../x",

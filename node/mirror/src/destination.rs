@@ -8,6 +8,8 @@ use std::{error::Error, io, path::Path};
 use protocol::key::AttesterKey;
 use store::Store;
 
+use crate::caching::Audience;
+
 /// Maximum number of times that a change begins again because of other writers.
 const ATTEMPTS_MAX: usize = 32;
 
@@ -72,10 +74,21 @@ fn io_error(path: &str) -> impl FnOnce(io::Error) -> PushError {
 
 impl Destination {
     pub fn open(place: &Path, store: &Store, config: &fetch::Config) -> Result<Self, PushError> {
+        Self::open_for(Audience::Public, place, store, config)
+    }
+
+    /// Like [`Destination::open`]. A bucket tells the caches in front of it about the `audience`.
+    #[doc(hidden)]
+    pub fn open_for(
+        audience: Audience,
+        place: &Path,
+        store: &Store,
+        config: &fetch::Config,
+    ) -> Result<Self, PushError> {
         Ok(Self(match place.to_string_lossy().split_once("://") {
-            Some(("s3", path)) => {
-                Box::new(bucket::Bucket::new(path, config, |name| std::env::var(name).ok())?)
-            }
+            Some(("s3", path)) => Box::new(bucket::Bucket::new(path, audience, config, |name| {
+                std::env::var(name).ok()
+            })?),
             Some(_) => return Err(PushError::Destination),
             None => Box::new(directory::Directory::new(place, store).map_err(io_error("."))?),
         }))

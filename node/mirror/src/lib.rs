@@ -10,6 +10,8 @@
 #[doc(hidden)]
 pub mod actions;
 #[doc(hidden)]
+pub mod caching;
+#[doc(hidden)]
 pub mod client;
 mod destination;
 pub mod diskless;

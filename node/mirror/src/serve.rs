@@ -1,19 +1,18 @@
 //! Makes the files of a mirror from a store, so that a node can serve them (SPEC §25.7).
 
+mod content;
+mod readers;
+
 use std::{
+    collections::BTreeMap,
     error::Error,
     fs::File,
-    io::{self, Cursor, Read},
-    sync::Arc,
+    io::{self, Write},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
 };
 
-use attest::{
-    group::GroupFile,
-    key::Keys,
-    outline::Outline,
-    read_access::{AdmissionFile, ReadAccess},
-    sharing,
-};
+use attest::{group::GroupFile, outline::Outline, sharing};
 use local::cache::Cache;
 use protocol::{
     evidence::{Evidence, MAGIC},
@@ -22,23 +21,42 @@ use protocol::{
     message::Response,
 };
 use store::Store;
+use tracing::debug;
 
+pub use self::{content::Content, readers::Readers};
+use self::{content::Draft, readers::KnownReaders};
 use crate::{HEADS, feed_file::encode, index, segments};
 
-/// An archive is compressed for each request, so speed matters more than in a push.
+/// The first client waits for the compression, so speed matters more than in a push.
 const ZSTD_LEVEL: i32 = 3;
 
-/// The content of a file, which is produced while it is read.
-pub type Content = Box<dyn Read + Send>;
+/// Maximum age of a file that is served again. A new statement ends it at once, but the store's
+/// revision does not cover signed heads.
+const REUSE_TIME_MAX: Duration = Duration::from_secs(1);
 
 type Failure = Box<dyn Error + Send + Sync>;
 
+/// Outsiders choose the requests, so each kind of work is done for one request at a time.
 pub struct Served {
-    pub store: Arc<Store>,
+    store: Arc<Store>,
     pub cache: Cache,
+    readers: KnownReaders,
+    made: Mutex<BTreeMap<MirrorFile, Made>>,
+    /// Every command waits for `heads`, so that file does not wait for the feeds.
+    making_heads: Mutex<()>,
+    making_others: Mutex<()>,
+    compressing: Mutex<()>,
+}
+
+/// A file that has been made from the feeds.
+struct Made {
+    content: Arc<Content>,
+    revision: Option<[u8; 32]>,
+    at: Instant,
 }
 
 /// A file of a mirror.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MirrorFile {
     Heads,
     Version(u64),
@@ -76,44 +94,108 @@ impl MirrorFile {
     }
 }
 
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 impl Served {
-    /// Returns `true` if the sender of a request with this token may read the files.
-    pub fn admits(&self, token: Option<&str>) -> bool {
-        let home = self.store.home();
-        let secret = match ReadAccess::read(home) {
-            ReadAccess::Everyone => return true,
-            ReadAccess::Nobody => return false,
-            ReadAccess::Group(secret) => secret,
-        };
+    pub fn new(store: Arc<Store>) -> Self {
+        Self {
+            cache: Cache::new(store.home()),
+            readers: KnownReaders::new(store.home()),
+            store,
+            made: Mutex::default(),
+            making_heads: Mutex::default(),
+            making_others: Mutex::default(),
+            compressing: Mutex::default(),
+        }
+    }
 
-        // A version that this node lacks may have voided the secret.
-        let (Ok(Some(group)), Ok(own)) = (GroupFile::new(home).read(), Keys::new(home).node())
-        else {
-            return false;
-        };
-        let is_current = AdmissionFile::new(home)
-            .read()
-            .honours_passes(group.chain.current(), own.verifying_key().as_bytes());
-
-        // Hashes are compared in constant time.
-        is_current
-            && token.is_some_and(|token| {
-                blake3::hash(token.as_bytes()) == blake3::hash(secret.login().as_bytes())
-            })
+    /// Returns who may read the files now.
+    pub fn readers(&self) -> Readers {
+        self.readers.get()
     }
 
     /// Returns `None` if the store lacks a file, or does not share it.
-    pub fn open(&self, file: &MirrorFile) -> Result<Option<Content>, Failure> {
-        let Self { store, cache } = self;
-        let bytes = match file {
-            MirrorFile::Feed(key) => return self.feed(*key),
-            MirrorFile::Archive(nar) => {
-                return Ok(self.archive(nar).map(|file| Box::new(file) as _));
+    pub fn open(&self, file: MirrorFile) -> Result<Option<Arc<Content>>, Failure> {
+        let on_disk = match file {
+            MirrorFile::Archive(nar) => self.archive(&nar),
+            MirrorFile::CompressedArchive(nar) => self.compressed_archive(&nar),
+            MirrorFile::Heads => return self.reuse_or_make(file, &self.making_heads),
+            _ => return self.reuse_or_make(file, &self.making_others),
+        };
+        Ok(on_disk.map(Content::from_file).transpose()?.map(Arc::new))
+    }
+
+    fn archive(&self, nar: &NarHash) -> Option<File> {
+        if !self.store.is_shared_nar(nar) {
+            return None;
+        }
+        File::open(self.store.nar_path(nar)).ok()
+    }
+
+    /// Also returns `None` if the disk has no room for the copy. Clients then take the plain archive.
+    fn compressed_archive(&self, nar: &NarHash) -> Option<File> {
+        if !self.store.is_shared_nar(nar) || !self.store.contains(nar) {
+            return None;
+        }
+
+        self.store.compressed_copy(nar).or_else(|| {
+            let _turn = lock(&self.compressing);
+            if self.store.compressed_copy(nar).is_none() {
+                let compress =
+                    |from, to: &mut File| zstd::stream::copy_encode(from, to, ZSTD_LEVEL);
+                let added = self.store.add_compressed_copy(nar, compress);
+                added
+                    .inspect_err(|error| debug!(%nar, %error, "cannot compress an archive"))
+                    .ok()?;
             }
-            MirrorFile::CompressedArchive(nar) => {
-                let Some(file) = self.archive(nar) else { return Ok(None) };
-                return Ok(Some(Box::new(zstd::stream::read::Encoder::new(file, ZSTD_LEVEL)?)));
-            }
+            self.store.compressed_copy(nar)
+        })
+    }
+
+    fn reuse_or_make(
+        &self,
+        file: MirrorFile,
+        turns: &Mutex<()>,
+    ) -> Result<Option<Arc<Content>>, Failure> {
+        let revision = self.store.revision()?;
+        let is_current =
+            |made: &Made| made.revision == revision && made.at.elapsed() < REUSE_TIME_MAX;
+        let reused = || {
+            let all = lock(&self.made);
+            all.get(&file).filter(|made| is_current(made)).map(|made| made.content.clone())
+        };
+        if let Some(content) = reused() {
+            return Ok(Some(content));
+        }
+
+        let _turn = lock(turns);
+        if let Some(content) = reused() {
+            return Ok(Some(content));
+        }
+        let mut draft = Draft::new(&self.store);
+        if !self.write(file, &mut draft)? {
+            return Ok(None);
+        }
+        let mut content = Arc::new(draft.finish()?);
+
+        // Slow clients of an unchanged file share one copy.
+        let mut all = lock(&self.made);
+        if let Some(old) = all.get(&file).filter(|old| old.content.tag == content.tag) {
+            content = old.content.clone();
+        }
+        all.retain(|_, made| is_current(made) || Arc::strong_count(&made.content) > 1);
+        all.insert(file, Made { content: content.clone(), revision, at: Instant::now() });
+        Ok(Some(content))
+    }
+
+    /// Writes a file that is no archive. Returns `false` if the store lacks it.
+    fn write(&self, file: MirrorFile, to: &mut impl Write) -> Result<bool, Failure> {
+        let Self { store, cache, .. } = self;
+        let bytes = match &file {
+            MirrorFile::Feed(key) => return self.write_feed(key, to),
+            MirrorFile::Archive(_) | MirrorFile::CompressedArchive(_) => None,
             MirrorFile::Action(id) => sharing::shared_action(store, id)?
                 .map(|known| Response::Action(known.into()).to_bytes()),
             MirrorFile::Heads => {
@@ -142,49 +224,29 @@ impl Served {
                 None => None,
             },
         };
-        Ok(bytes.map(|bytes| Box::new(Cursor::new(bytes)) as _))
+
+        let Some(bytes) = bytes else { return Ok(false) };
+        to.write_all(&bytes)?;
+        Ok(true)
     }
 
-    fn archive(&self, nar: &NarHash) -> Option<File> {
-        if !self.store.is_shared_nar(nar) {
-            return None;
-        }
-        File::open(self.store.nar_path(nar)).ok()
-    }
-
-    fn feed(&self, key: AttesterKey) -> Result<Option<Content>, Failure> {
+    fn write_feed(&self, key: &AttesterKey, to: &mut impl Write) -> Result<bool, Failure> {
         // The proofs are read first, so that a signed head is never ahead of the entries.
-        let mut proofs = self.store.key_evidence(&key)?;
+        let mut proofs = self.store.key_evidence(key)?;
         proofs.retain(|item| !matches!(item, Evidence::Statement(_)));
-        if proofs.is_empty() && self.store.head(&key)?.is_empty() {
-            return Ok(None);
+        if proofs.is_empty() && self.store.head(key)?.is_empty() {
+            return Ok(false);
         }
 
-        let proofs = Vec::from_iter(proofs.iter().flat_map(Evidence::to_bytes));
-        let entries =
-            Entries { store: self.store.clone(), key, next: 0, ready: Cursor::new(MAGIC.to_vec()) };
-        Ok(Some(Box::new(entries.chain(Cursor::new(proofs)))))
-    }
-}
-
-/// Reads the statements of a feed from the store, a segment at a time.
-struct Entries {
-    store: Arc<Store>,
-    key: AttesterKey,
-    next: u64,
-    ready: Cursor<Vec<u8>>,
-}
-
-impl Read for Entries {
-    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
-        if self.ready.position() == self.ready.get_ref().len() as u64 {
-            let mut bytes = Vec::new();
-            for signed in self.store.statements(&self.key, self.next).take(index::BLOCK_ENTRIES) {
-                bytes.extend(Evidence::Statement(signed.map_err(io::Error::other)?).to_bytes());
-                self.next += 1;
-            }
-            self.ready = Cursor::new(bytes);
+        let mut to = io::BufWriter::new(to);
+        to.write_all(MAGIC)?;
+        for signed in self.store.statements(key, 0) {
+            to.write_all(&Evidence::Statement(signed?).to_bytes())?;
         }
-        self.ready.read(to)
+        for proof in proofs {
+            to.write_all(&proof.to_bytes())?;
+        }
+        to.flush()?;
+        Ok(true)
     }
 }

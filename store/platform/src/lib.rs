@@ -16,6 +16,8 @@ pub mod paths;
 pub mod priority;
 pub mod process;
 pub mod shell;
+#[doc(hidden)]
+pub mod sockets;
 pub mod trees;
 mod types;
 #[cfg(unix)]

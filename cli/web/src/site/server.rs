@@ -3,9 +3,11 @@
 //! The page comes from this program, and the mirror's files come from the store. Everything that they
 //! lack comes from a directory. In a private group, everything but the page needs its token.
 
+mod ranges;
+
 use std::{
     fs::File,
-    io::{self, Read as _},
+    io,
     net::SocketAddr,
     path::{Path, PathBuf},
     sync::Arc,
@@ -13,30 +15,29 @@ use std::{
 
 use axum::{
     Router,
-    body::Body,
     extract::{Path as UrlPath, State},
-    http::{HeaderMap, StatusCode, header},
+    http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse as _, Response},
     routing::get,
 };
+use headers::{Authorization, HeaderMapExt as _, authorization::Bearer};
 use node::{
     cache::Cache,
-    mirror::serve::{MirrorFile, Served},
+    fetch::logins::TOKEN_HEADER,
+    mirror::{
+        caching::{self, Audience},
+        serve::{Content, MirrorFile, Readers, Served},
+    },
 };
 use platform::paths::Real as _;
-
 use report::exit::{CliError, Code};
 use store::Store;
 use tokio::{net::TcpListener, task};
 
 use super::{INDEX, PAGE};
-use crate::listener::LimitedListener;
 
 /// Maximum number of open connections.
 const CONNECTIONS_MAX: usize = 256;
-
-/// Size of the pieces in which a response is produced, in bytes.
-const PIECE_BYTES: usize = 256 << 10;
 
 pub struct Server {
     listener: TcpListener,
@@ -63,7 +64,7 @@ impl Server {
             CliError::new(Code::Failed, format!("cannot listen on {address}: {error}"))
                 .hint("choose another port for `--http`")
         })?;
-        let mirror = Served { cache: Cache::new(store.home()), store };
+        let mirror = Served::new(store);
         Ok(Self { listener, files: Files { mirror, directory: site.map(Path::real).transpose()? } })
     }
 
@@ -76,17 +77,26 @@ impl Server {
     }
 
     pub async fn serve(self) -> io::Result<()> {
+        let front_page =
+            async |files, request| respond(files, UrlPath("index.html".into()), request).await;
         let router = Router::new()
-            .route(
-                "/",
-                get(async |files, request| {
-                    respond(files, UrlPath("index.html".into()), request).await
-                }),
-            )
-            .route("/{*path}", get(respond))
+            .route("/", get(front_page).options(permit_other_origins))
+            .route("/{*path}", get(respond).options(permit_other_origins))
             .with_state(Arc::new(self.files));
-        axum::serve(LimitedListener::new(self.listener, CONNECTIONS_MAX), router).await
+        match crate::listener::serve(self.listener, CONNECTIONS_MAX, router).await {}
     }
+}
+
+/// Answers the question that a browser asks before a page of another origin may send a token.
+async fn permit_other_origins() -> Response {
+    let headers = [
+        (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+        (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD"),
+        // The wildcard does not cover `Authorization`.
+        (header::ACCESS_CONTROL_ALLOW_HEADERS, "authorization, *"),
+        (header::ACCESS_CONTROL_MAX_AGE, "86400"),
+    ];
+    (StatusCode::NO_CONTENT, headers).into_response()
 }
 
 async fn respond(
@@ -94,29 +104,40 @@ async fn respond(
     UrlPath(path): UrlPath<String>,
     request: HeaderMap,
 ) -> Response {
-    let login = request.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let token = login.and_then(|login| login.strip_prefix("Bearer ")).map(str::to_owned);
-
     let headers = [
         (header::CONTENT_TYPE, media_type(&path)),
         // Pages of other origins use this node as a mirror.
         (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::CACHE_CONTROL, "no-cache"),
         // Only the embedded page may run scripts, even if the directory is from someone else.
         (
             header::CONTENT_SECURITY_POLICY,
             if page_file(&path).is_some() { "" } else { "script-src 'none'; worker-src 'none'" },
         ),
     ];
-    match task::spawn_blocking(move || files.open(&path, token.as_deref())).await {
-        Ok(Ok(body)) => (headers, body).into_response(),
-        Ok(Err(status @ StatusCode::UNAUTHORIZED)) => {
-            (status, headers, [(header::WWW_AUTHENTICATE, "Bearer")]).into_response()
-        }
-        Ok(Err(status)) => (status, headers).into_response(),
-        Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, headers).into_response(),
+
+    let answered = task::spawn_blocking(move || files.answer(&path, &request)).await;
+    let response = match answered.unwrap_or(Err(StatusCode::INTERNAL_SERVER_ERROR)) {
+        Ok(response) => response,
+        Err(status) => refusal(status),
+    };
+    (headers, response).into_response()
+}
+
+fn refusal(status: StatusCode) -> Response {
+    // A cache must not keep this answer, because the file may be there in a moment.
+    let mut response = (status, [(header::CACHE_CONTROL, caching::NEVER)]).into_response();
+    if status == StatusCode::UNAUTHORIZED {
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }
+    response
+}
+
+/// Returns `true` if a request has the token. `Authorization` may have the password of a proxy.
+fn is_admitted(readers: &Readers, request: &HeaderMap) -> bool {
+    let login = request.typed_get::<Authorization<Bearer>>();
+    let beside_login = request.get(TOKEN_HEADER).and_then(|token| token.to_str().ok());
+    readers.admit(login.as_ref().map(Authorization::token)) || readers.admit(beside_login)
 }
 
 fn page_file(path: &str) -> Option<&'static [u8]> {
@@ -137,23 +158,30 @@ fn media_type(path: &str) -> &'static str {
 }
 
 impl Files {
-    fn open(&self, path: &str, token: Option<&str>) -> Result<Body, StatusCode> {
-        if let Some(content) = page_file(path) {
-            return Ok(content.into());
+    fn answer(&self, path: &str, request: &HeaderMap) -> Result<Response, StatusCode> {
+        let readers = self.mirror.readers();
+        let content = match page_file(path) {
+            Some(bytes) => Arc::new(Content::from_static(bytes)),
+            None if is_admitted(&readers, request) => self.open(path)?,
+            None => return Err(StatusCode::UNAUTHORIZED),
+        };
+
+        // A web server in front of a public node may demand a login of its own.
+        let is_public =
+            readers == Readers::Everyone && !request.contains_key(header::AUTHORIZATION);
+        let audience = if is_public { Audience::Public } else { Audience::Private };
+        let lifetime = [(header::CACHE_CONTROL, caching::control(path, audience))];
+        Ok((lifetime, ranges::respond(content, request)?).into_response())
+    }
+
+    fn open(&self, path: &str) -> Result<Arc<Content>, StatusCode> {
+        let stored = MirrorFile::from_path(path).map(|file| self.mirror.open(file)).transpose();
+        if let Some(content) = stored.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?.flatten() {
+            return Ok(content);
         }
 
-        if !self.mirror.admits(token) {
-            return Err(StatusCode::UNAUTHORIZED);
-        }
-
-        let stored = MirrorFile::from_path(path).map(|file| self.mirror.open(&file)).transpose();
-        let content = stored.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?.flatten();
-        let mut content = content
-            .or_else(|| Some(Box::new(self.in_directory(path)?)))
-            .ok_or(StatusCode::NOT_FOUND)?;
-        Ok(stream(move |piece| {
-            content.by_ref().take(PIECE_BYTES as u64).read_to_end(piece).map(drop)
-        }))
+        let file = self.in_directory(path).ok_or(StatusCode::NOT_FOUND)?;
+        Content::from_file(file).map(Arc::new).map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
     }
 
     fn in_directory(&self, path: &str) -> Option<File> {
@@ -169,15 +197,4 @@ impl Files {
             .any(|name| name.as_encoded_bytes().starts_with(b"."));
         (found.is_file() && !is_hidden).then(|| File::open(found).ok())?
     }
-}
-
-/// Returns a body that calls `fill` whenever the client is ready, until a piece stays empty.
-fn stream(fill: impl FnMut(&mut Vec<u8>) -> io::Result<()> + Send + 'static) -> Body {
-    Body::from_stream(futures::stream::try_unfold(fill, async |mut fill| {
-        let next = move || {
-            let mut piece = Vec::new();
-            fill(&mut piece).map(|()| (!piece.is_empty()).then_some((piece, fill)))
-        };
-        task::spawn_blocking(next).await?
-    }))
 }

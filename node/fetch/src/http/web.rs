@@ -40,6 +40,8 @@ pub struct Reply {
     call: Call,
     /// The end of the requested part.
     end: u64,
+    /// `true` if only a validator shows that two answers are about the same content.
+    may_change: bool,
     head: Head,
     transfer: Option<Transfer>,
     chunk: Cursor<Vec<u8>>,
@@ -92,6 +94,15 @@ impl Web {
         Reply { end: part.end, ..reply }.successful()
     }
 
+    /// Like [`Web::get`], for a file that changes. Caches on the way must ask the server.
+    #[doc(hidden)]
+    pub fn get_current(&self, url: &Url, part: Range<u64>) -> Result<Reply, FetchError> {
+        let mut headers = range(part.clone());
+        headers.push(("cache-control", "no-cache".into()));
+        let reply = self.send(Call { headers, ..Call::get(url) })?;
+        Reply { end: part.end, may_change: true, ..reply }.successful()
+    }
+
     pub fn head(&self, url: &Url) -> Result<Reply, FetchError> {
         self.send(Call { method: Method::HEAD, ..Call::get(url) })?.successful()
     }
@@ -120,7 +131,8 @@ impl Web {
         body: Option<&[u8]>,
     ) -> Result<Reply, FetchError> {
         let method = if body.is_some() { Method::PUT } else { Method::GET };
-        self.send(Call { method, headers, body: body.map(Into::into), ..Call::get(url) })
+        let call = Call { method, headers, body: body.map(Into::into), ..Call::get(url) };
+        Ok(Reply { may_change: true, ..self.send(call)? })
     }
 
     fn send(&self, call: Call) -> Result<Reply, FetchError> {
@@ -130,6 +142,7 @@ impl Web {
             web,
             call,
             end: u64::MAX,
+            may_change: false,
             offset: head.range_start().unwrap_or(0),
             head,
             transfer: Some(transfer),
@@ -214,11 +227,15 @@ impl Reply {
 
     /// Asks for the rest of the file. The caller has used its start, so it must be the same file.
     fn resume(&mut self, error: FetchError) -> Result<(), FetchError> {
-        if self.call.method != Method::GET {
+        let is_unrecognisable = self.may_change && self.head.validator().is_none();
+        if self.call.method != Method::GET || is_unrecognisable {
             return Err(error);
         }
         self.web.retry.pause(error, self.offset, &NOT_CANCELLED)?;
-        let call = Call { headers: range(self.offset..self.end), ..self.call.clone() };
+
+        let mut call = self.call.clone();
+        call.headers.retain(|(name, _)| *name != "range");
+        call.headers.extend(range(self.offset..self.end));
         let (transfer, head) = self.web.begin(&call, self.offset)?;
         let is_same = head.status.is_success() && head.validator() == self.head.validator();
         let repeated = self.offset.checked_sub(head.range_start().unwrap_or(0)).filter(|_| is_same);

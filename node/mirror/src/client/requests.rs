@@ -12,7 +12,7 @@ use fetch::FetchError;
 use tracing::debug;
 
 use super::{Fault, Mirrors, Problem, TIMEOUT, lock};
-use crate::{Address, HEADS, read_limited};
+use crate::{Address, HEADS, caching, read_limited};
 
 /// The rate below which a download moves on to the other mirrors, in bytes per second.
 const BRISK_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
@@ -118,7 +118,9 @@ impl Mirrors {
             lock(&self.denials).insert(url.clone(), denial);
             missing()
         };
-        let mut reply = web.get(&url, part).map_err(|error| match error {
+        let reply =
+            if caching::is_final(path) { web.get(&url, part) } else { web.get_current(&url, part) };
+        let mut reply = reply.map_err(|error| match error {
             FetchError::Status { status: 401, .. } => Problem::Login,
             // A public bucket answers 403 for a missing file.
             FetchError::Status { status: 403, .. } => denied(Denial::Forbidden),

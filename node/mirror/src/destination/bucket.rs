@@ -12,6 +12,7 @@ use rusty_s3::{Credentials, S3Action as _, UrlStyle};
 use url::Url;
 
 use super::{PushError, Storage, Tagged};
+use crate::caching::{self, Audience};
 
 /// Time for which a signed request is valid.
 const SIGNATURE_LIFE: Duration = Duration::from_mins(15);
@@ -27,6 +28,7 @@ pub(super) struct Bucket {
     prefix: String,
     credentials: Credentials,
     web: Web,
+    audience: Audience,
     /// `true` once a key relies on conditions. Until then, a service without them is good enough.
     needs_conditions: AtomicBool,
 }
@@ -35,6 +37,7 @@ impl Bucket {
     /// `path` is `BUCKET` or `BUCKET/PREFIX`.
     pub(super) fn new(
         path: &str,
+        audience: Audience,
         config: &fetch::Config,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self, PushError> {
@@ -68,6 +71,7 @@ impl Bucket {
             prefix: parts.flat_map(|part| [part, "/"]).collect(),
             credentials,
             web,
+            audience,
             needs_conditions: false.into(),
         })
     }
@@ -82,10 +86,8 @@ impl Bucket {
         condition: Option<(&'static str, &str)>,
         content: &[u8],
     ) -> io::Result<Reply> {
-        let is_final = path.starts_with("archives/");
-        let caching = if is_final { "public, max-age=31536000, immutable" } else { "no-cache" };
         let mut headers = Vec::from_iter(condition);
-        headers.push(("cache-control", caching));
+        headers.push(("cache-control", caching::control(path, self.audience)));
         headers.extend(path.ends_with(".html").then_some(("content-type", "text/html")));
         let object = self.object(path);
         let mut request = self.bucket.put_object(Some(&self.credentials), &object);
@@ -148,7 +150,10 @@ impl Storage for Bucket {
             .bucket
             .get_object(Some(&self.credentials), &self.object(path))
             .sign(SIGNATURE_LIFE);
-        let reply = self.web.ask(&url, Vec::new(), None).map_err(io::Error::other)?;
+        let reply = self
+            .web
+            .ask(&url, vec![("cache-control", "no-cache".into())], None)
+            .map_err(io::Error::other)?;
         let Some(reply) = success_unless(&[404], reply)? else { return Ok(None) };
         let tag = reply.tag().ok_or_else(|| io::Error::other("the response has no `ETag`"))?.into();
         Ok(Some(Tagged { content: crate::read_limited(reply, EVIDENCE_BYTES_MAX)?, tag }))
@@ -191,7 +196,8 @@ mod tests {
     #[test]
     fn default_endpoint_follows_the_region() {
         let variable = |name: &str| (!name.contains("ENDPOINT")).then(|| "eu-west-1\r\n".into());
-        let storage = Bucket::new("club//a/", &fetch::Config::default(), variable).unwrap();
+        let storage =
+            Bucket::new("club//a/", Audience::Public, &fetch::Config::default(), variable).unwrap();
         let url = storage.bucket.object_url(&storage.object("heads"));
         assert_eq!(url.as_str(), "https://s3.eu-west-1.amazonaws.com/club/a/heads");
     }
