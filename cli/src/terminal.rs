@@ -11,7 +11,7 @@ use node::{
     driver::NodeEvent,
     eval::BUILD_FILE,
     machine::{
-        Event, Frontend, Gap,
+        Event, Frontend,
         notice::{BuildReason, Notice, Recipe},
     },
     realise::Observer,
@@ -67,13 +67,11 @@ impl Frontend for Terminal {
             }
             Event::PeersDown(names) => return self.warn_once(report::network::unreachable(names)),
             Event::Incomplete(source, gap) => {
-                let command = match gap {
-                    Gap::Submodule => "submodule update --init --recursive",
-                    Gap::Sparse => "sparse-checkout disable",
-                    Gap::Lfs => "lfs pull",
-                };
+                let command = report::checkout::remedy(gap);
                 let source = output::plain(&source.to_string_lossy()).to_string();
-                return self.warn_once(format!("`{source}` lacks files of its commit, so it has another hash; run `git {command}`"));
+                return self.warn_once(format!(
+                    "`{source}` lacks files of its commit, so it has another hash; run `{command}`"
+                ));
             }
             Event::CompilerMissing(name) => {
                 return self.warn_once(format!(

@@ -11,6 +11,8 @@
 pub mod agreement;
 #[doc(hidden)]
 pub mod bases;
+#[doc(hidden)]
+pub mod checkout;
 pub mod comparison;
 pub mod compat;
 #[doc(hidden)]

@@ -165,8 +165,13 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::UpgradeNotChecked { program, cause } => {
             warning(format!("cannot tell whether an upgrade of `{program}` helps: {cause}"))
         }
-        Notice::IgnoredGitAttribute(rule) => warning(format!(
-            "`{rule}` in `.gitattributes` is ignored; if the file differs, verify against a clone"
+        Notice::LfsPointer(file) => warning(format!(
+            "`{}` is only a pointer of Git LFS here; if the result differs, verify against a clone",
+            file.display()
+        )),
+        Notice::SharingUnlikeCommit(differences) => warning(format!(
+            "this build is not that of the commit: {}",
+            crate::checkout::describe(differences).join("; ")
         )),
         Notice::UnknownBuiltinSet(name) => warning(format!(
             "`{name}` is from a newer or unreleased Assize, so this version's packages are used; \

@@ -1,6 +1,6 @@
 //! Explains verdicts: the votes, the rules, and the next step.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::process::ExitCode;
 
 use node::machine::own_vote::needs_own_vote;
 use protocol::{
@@ -26,9 +26,6 @@ use crate::{
 
 /// Maximum number of verdicts to show.
 pub const VERDICTS_SHOWN_MAX: usize = 8;
-
-/// Maximum number of uncommitted files to show.
-const FILES_SHOWN_MAX: usize = 5;
 
 /// Returns the exit code for a verdict.
 pub fn exit_code(outcome: &Outcome) -> ExitCode {
@@ -98,22 +95,6 @@ fn missing_votes(verdict: &Verdict) -> Option<String> {
         format!("{lacking} of {}", output::list(missing))
     };
     Some(format!("pending: {builders} {verb} built it; {others} must agree"))
-}
-
-/// Names the files by which a checkout differs from its commit, if there are any.
-pub fn uncommitted(files: &[PathBuf]) -> Option<String> {
-    let mut names = Vec::from_iter(
-        files.iter().take(FILES_SHOWN_MAX).map(|file| format!("`{}`", file.display())),
-    );
-    if files.len() > FILES_SHOWN_MAX {
-        names.push(format!("{} more", files.len() - FILES_SHOWN_MAX));
-    }
-
-    let text = format!(
-        "note: votes for the commit do not cover your untracked or changed {}",
-        output::list(&names)
-    );
-    (!files.is_empty()).then(|| protocol::plain::escape_line(&text))
 }
 
 /// Like [`summary`], but formatted for a terminal.

@@ -8,12 +8,14 @@ use std::{
 };
 
 use node::{
+    ignored::Gap,
     machine::{Call, FetchPlan, FetchRequest, own_vote::needs_own_vote},
     substitute,
     sync::Depth,
 };
 use protocol::plain::escape_line;
 use report::{
+    checkout,
     exit::{CliError, Code},
     output::{self, Style},
     policy::read_policy,
@@ -170,8 +172,10 @@ impl Fetch {
             error
         } else if lacks_own_vote(plan) {
             error.hint("run `assize build` to build it here, because your policy needs the vote of this machine")
-        } else if !plan.uncommitted.is_empty() {
+        } else if checkout::commit_helps(&plan.uncommitted) {
             error.hint("run `assize fetch --commit` to get the commit as it is in Git, or `assize build` to build your files")
+        } else if !plan.uncommitted.is_empty() {
+            error.hint(format!("run `{}`, and then this command again", checkout::remedy(Gap::Lfs)))
         } else if self.wait.is_some() {
             error.hint("run `assize build` to build it here, or wait longer if other builders have not voted")
         } else {
@@ -222,7 +226,9 @@ fn explain(context: &Context, plan: &FetchPlan) {
     if plan.has_unaccepted_build {
         context.tell("note: built here, but that does not replace the votes that the policy needs");
     }
-    verdict::uncommitted(&plan.uncommitted).inspect(|note| context.tell(note));
+    for note in checkout::describe(&plan.uncommitted) {
+        context.tell(&format!("note: {note}"));
+    }
     plan.unaccepted.iter().flat_map(provenance::gaps).for_each(|gap| context.tell(&gap));
     provenance::describe(&plan.sources).iter().for_each(|line| context.tell(line));
 }

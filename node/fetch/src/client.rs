@@ -65,7 +65,7 @@ impl Client<'_> {
     pub(super) fn pipe(
         &self,
         args: &[&str],
-        input: &str,
+        input: &[u8],
         limit: u64,
         cancel: &AtomicBool,
     ) -> Result<Option<Vec<u8>>, FetchError> {

@@ -2,7 +2,10 @@
 //! one commit, and often hold secrets.
 
 #[doc(hidden)]
+pub mod differences;
+#[doc(hidden)]
 pub mod git;
+mod line_ends;
 
 use std::{
     fs, io,
@@ -15,7 +18,10 @@ use protocol::{glob::Glob, text};
 use store::Archive;
 
 pub use self::git::Gap;
-use self::git::Listing;
+use self::{
+    differences::{Cause, Difference},
+    git::Listing,
+};
 use crate::written::Written;
 
 /// Maximum size of a `.gitignore`, in bytes.
@@ -64,29 +70,44 @@ impl Checkout {
         walk.omitted.iter().map(|path| pattern(path, &walk.kept)).collect()
     }
 
-    /// Returns the patterns that give `path` and the files below it the form that Git has recorded.
+    /// Returns the patterns that give `path` and the files below it the form that they have in a
+    /// fresh clone on Linux.
     pub fn conversions(&self, path: &Path) -> Vec<Glob> {
-        let conversions = self.listing.iter().flat_map(|listing| &listing.conversions);
-        conversions
-            .filter_map(|(file, conversion)| {
-                let inside = with_slashes(file.strip_prefix(path).ok()?);
-                Some(conversion.pattern(inside.as_os_str().as_encoded_bytes()))
-            })
-            .collect()
+        let Some(listing) = &self.listing else { return Vec::new() };
+        let name = |file: &Path| {
+            Some(
+                with_slashes(file.strip_prefix(path).ok()?).as_os_str().as_encoded_bytes().to_vec(),
+            )
+        };
+
+        let kinds = listing.conversions.iter();
+        let kinds = kinds.filter_map(|(file, conversion)| Some(conversion.pattern(&name(file)?)));
+        let line_ends =
+            listing.line_ends.iter().filter_map(|(file, change)| change.pattern(&name(file)?));
+        kinds.chain(line_ends).collect()
     }
 
     /// Returns `true` if a source needs a file that is not checked out for this reason.
     pub fn lacks(&self, gap: Gap, path: &Path, exclude: &[Glob]) -> bool {
-        let is_excluded = |path: &Path| {
-            exclude
-                .iter()
-                .any(|glob| glob.matches(with_slashes(path).as_os_str().as_encoded_bytes()))
-        };
-        let absent = self.listing.iter().flat_map(|listing| &listing.absent);
+        let mut absent = self.listing.iter().flat_map(|listing| &listing.absent);
+        absent.any(|(file, reason)| *reason == gap && is_in_source(file, path, exclude))
+    }
+
+    /// Returns the untracked and the absent files. Unlike [`differences::find`], reads no content.
+    #[doc(hidden)]
+    pub fn untracked_and_absent(&self) -> Vec<Difference> {
+        let Some(listing) = &self.listing else { return Vec::new() };
+        let absent = listing
+            .absent
+            .iter()
+            .map(|(path, gap)| Difference::new(path.clone(), Cause::Absent(*gap)));
+
+        // Before the first commit, no file is a stray one.
+        let has_commit = !listing.untracked.is_empty() && git::commit(&self.top, "HEAD").is_some();
+        let untracked = listing.untracked.iter().filter(|_| has_commit);
         absent
-            .filter(|(_, reason)| *reason == gap)
-            .flat_map(|(file, _)| file.strip_prefix(path))
-            .any(|inside| !inside.ancestors().any(is_excluded))
+            .chain(untracked.map(|path| Difference::new(path.clone(), Cause::Uncommitted)))
+            .collect()
     }
 
     fn walk<'w>(&'w self, directory: &'w Path, exclude: &'w [Glob]) -> io::Result<Walk<'w>> {
@@ -111,6 +132,15 @@ impl Checkout {
         walk.run()?;
         Ok(Walk { is_ignored, ..walk })
     }
+}
+
+/// Returns `true` if a file is below the path of a source, and is not excluded from it.
+#[doc(hidden)]
+pub fn is_in_source(file: &Path, source: &Path, exclude: &[Glob]) -> bool {
+    let is_excluded = |part: &Path| {
+        exclude.iter().any(|glob| glob.matches(with_slashes(part).as_os_str().as_encoded_bytes()))
+    };
+    file.strip_prefix(source).is_ok_and(|inside| !inside.ancestors().any(is_excluded))
 }
 
 /// Sorts the entries of a directory into kept and omitted ones.

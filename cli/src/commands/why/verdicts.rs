@@ -23,12 +23,13 @@ use node::{
 };
 use protocol::id::ActionId;
 use report::{
+    checkout,
     exit::{CliError, Code},
     findings, namesakes,
     output::{self, Line},
     packages, provenance,
     standings::{self, BuilderStanding},
-    verdict::{exit_code, explain, explain_beside_own_build, mark, next_step, uncommitted},
+    verdict::{exit_code, explain, explain_beside_own_build, mark, next_step},
 };
 use serde_json::{Value, json};
 use store::Store;
@@ -162,16 +163,19 @@ impl Explainer<'_> {
         layout: Layout,
     ) -> Result<(), CliError> {
         let Self { context, call, .. } = *self;
-        if lacks_votes(package)
-            && !needs_own_vote(&deciding.verdict)
-            && let Some(note) =
-                uncommitted(&call.uncommitted_inputs(&package.origin, &package.evaluation))
-        {
-            context.tell(&note);
-            context.tell(&output::hint(&context.hints.complete(
-                "run `assize why --commit` to see the votes for the commit as it is in Git",
-            )));
-            return Ok(());
+        if lacks_votes(package) && !needs_own_vote(&deciding.verdict) {
+            let differences = call.uncommitted_inputs(&package.origin, &package.evaluation);
+            for note in checkout::describe(&differences) {
+                context.tell(&format!("note: {note}"));
+            }
+            if checkout::commit_helps(&differences) {
+                context.tell(&output::hint(&context.hints.complete(
+                    "run `assize why --commit` to see the votes for the commit as it is in Git",
+                )));
+            }
+            if !differences.is_empty() {
+                return Ok(());
+            }
         }
 
         // If the installed program is overruled, the warning about it has already said what to do.

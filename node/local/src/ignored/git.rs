@@ -1,18 +1,19 @@
 //! Asks Git for the files of a checkout. Only Git knows which are tracked in spite of a rule.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     ops::Bound,
     path::{Path, PathBuf},
     process::{Command, Output},
 };
 
 use platform::{
-    host::USES_CRLF,
     paths::{Real as _, folded},
     trees::HAS_MODES,
 };
 use store::Conversion;
+
+use super::line_ends::{self, LineEnds};
 
 /// The start of the file that Git LFS leaves in place of one that it has not downloaded.
 #[doc(hidden)]
@@ -44,29 +45,32 @@ pub(super) struct Listing {
     tracked: BTreeSet<PathBuf>,
     /// The tracked files again, if Git ignores letter case. It then lists a file by its old name.
     folded: BTreeSet<PathBuf>,
-    untracked: BTreeSet<PathBuf>,
+    pub(super) untracked: BTreeSet<PathBuf>,
     /// The inner repositories that Git cannot read. All their files count as untracked.
     unreadable: Vec<PathBuf>,
     /// The changes that give files the form that they have in the index.
     pub(super) conversions: Vec<(PathBuf, Conversion)>,
+    pub(super) line_ends: BTreeMap<PathBuf, LineEnds>,
     pub(super) absent: Vec<(PathBuf, Gap)>,
+    /// The submodules that are checked out, including nested ones.
+    pub(super) submodules: Vec<PathBuf>,
 }
 
 impl Listing {
     /// Returns `None` if Git is missing, or cannot read the repository.
     pub(super) fn read(directory: &Path) -> Option<Self> {
         let settings = Settings::read(directory);
-        let mut args = vec!["ls-files", "-zts", "--cached", "--others", "--exclude-standard"];
-        // With this option, Git reads every file.
-        let shows_line_ends = settings.all_crlf || settings.text_crlf;
-        args.extend(shows_line_ends.then_some("--eol"));
-        let output = git(directory, &args)?;
+        let output =
+            git(directory, &["ls-files", "-zts", "--cached", "--others", "--exclude-standard"])?;
         let mut listing = Self::default();
+        let endings = git(directory, &line_ends::question(settings.converts_all))?;
+        listing.line_ends.extend(line_ends::parse(directory, &endings.stdout));
+
         for line in output.stdout.split(|byte| *byte == 0) {
             let [tag, b' ', rest @ ..] = line else { continue };
             let is_tracked = *tag != UNTRACKED_TAG;
             // The name is the last column, and may contain tabs.
-            let columns = 1 + usize::from(is_tracked) + usize::from(shows_line_ends);
+            let columns = 1 + usize::from(is_tracked);
             let name = rest.splitn(columns, |byte| *byte == b'\t').last()?;
             let facts = String::from_utf8_lossy(&rest[..rest.len() - name.len()]);
             let Some(relative) = platform::paths::from_bytes(name) else { continue };
@@ -87,6 +91,7 @@ impl Listing {
             }
             let is_inner = |real: PathBuf| real == path && real != directory;
             if path.join(".git").exists() && path.real().is_ok_and(is_inner) {
+                listing.submodules.extend(is_tracked.then(|| path.clone()));
                 match Self::read(&path) {
                     Some(submodule) => listing.append(submodule),
                     None => listing.unreadable.push(path),
@@ -102,7 +107,9 @@ impl Listing {
         self.folded.append(&mut inner.folded);
         self.tracked.append(&mut inner.tracked);
         self.conversions.append(&mut inner.conversions);
+        self.line_ends.append(&mut inner.line_ends);
         self.absent.append(&mut inner.absent);
+        self.submodules.append(&mut inner.submodules);
         self.untracked.append(&mut inner.untracked);
     }
 
@@ -126,17 +133,16 @@ struct Settings {
     ignores_case: bool,
     lacks_modes: bool,
     lacks_symlinks: bool,
-    all_crlf: bool,
-    text_crlf: bool,
+    converts_all: bool,
 }
 
 impl Settings {
     fn read(directory: &Path) -> Self {
-        let names = r"^core\.(ignorecase|filemode|symlinks|autocrlf|eol)$";
+        let names = r"^core\.(ignorecase|filemode|symlinks|autocrlf)$";
         let found = git(directory, &["config", "--get-regexp", names])
             .map(|output| output.stdout)
             .unwrap_or_default();
-        let mut settings = Self { text_crlf: USES_CRLF, ..Self::default() };
+        let mut settings = Self::default();
         for line in String::from_utf8_lossy(&found).to_lowercase().lines() {
             let (name, value) = line.split_once(' ').unwrap_or((line, "true"));
             let is_off = ["false", "no", "off", "0", ""].contains(&value);
@@ -144,8 +150,7 @@ impl Settings {
                 "core.ignorecase" => settings.ignores_case = !is_off,
                 "core.filemode" => settings.lacks_modes = is_off,
                 "core.symlinks" => settings.lacks_symlinks = is_off,
-                "core.autocrlf" => settings.all_crlf = !is_off,
-                _ => settings.text_crlf = value == "crlf" || value == "native" && USES_CRLF,
+                _ => settings.converts_all = !is_off,
             }
         }
         Self { lacks_modes: settings.lacks_modes || !HAS_MODES, ..settings }
@@ -153,17 +158,10 @@ impl Settings {
 
     /// `facts` is what `git ls-files` prints before a name.
     fn conversions(&self, facts: &str) -> impl Iterator<Item = Conversion> {
-        let has = |fact| facts.contains(fact);
-        let is_text = has("attr/text") || self.all_crlf && !has("attr/-text");
         [
             (self.lacks_modes && facts.starts_with("100755"), Conversion::Executable),
             (self.lacks_modes && facts.starts_with("100644"), Conversion::NotExecutable),
             (self.lacks_symlinks && facts.starts_with("120000"), Conversion::Symlink),
-            // A file with `eol=crlf` has the same bytes in every checkout.
-            (
-                is_text && has("i/lf") && (has("w/crlf") || has("w/mixed")) && !has("eol=crlf"),
-                Conversion::UnixLines,
-            ),
         ]
         .into_iter()
         .filter_map(|(applies, conversion)| applies.then_some(conversion))
@@ -198,11 +196,11 @@ pub(super) fn ignores(directory: &Path) -> bool {
 }
 
 /// Runs Git in `directory`. Returns `None` if it is missing or fails.
-fn git(directory: &Path, args: &[&str]) -> Option<Output> {
+pub(super) fn git(directory: &Path, args: &[&str]) -> Option<Output> {
     command(directory, args).output().ok().filter(|output| output.status.success())
 }
 
-fn command(directory: &Path, args: &[&str]) -> Command {
+pub(super) fn command(directory: &Path, args: &[&str]) -> Command {
     let mut git = Command::new("git");
     // A foreign repository could name any command as its monitor. Without one, listing is safe
     // even if another user owns the files, as in a container.
@@ -224,26 +222,6 @@ pub fn commit(directory: &Path, revision: &str) -> Option<String> {
     let revision = format!("{revision}^{{commit}}");
     let output = git(directory, &["rev-parse", "--verify", "--end-of-options", &revision])?;
     Some(String::from_utf8(output.stdout).ok()?.trim().into())
-}
-
-/// Returns the files of a repository that are untracked, or that differ from its current commit.
-/// Returns `None` if Git knows no commit there.
-pub fn uncommitted(repository: &Path) -> Option<Vec<PathBuf>> {
-    commit(repository, "HEAD")?;
-    let options = ["-z", "--no-renames", "--untracked-files=all", "--ignore-submodules=dirty"];
-
-    // Git passes changed files through filters, and a foreign repository could name any command as one.
-    let filters = git(repository, &["config", "-z", "--name-only", "--get-regexp", r"^filter\."]);
-    let filters = String::from_utf8(filters.map(|found| found.stdout).unwrap_or_default()).ok()?;
-    let mut status = command(repository, &["--no-optional-locks"]);
-    for key in filters.split_terminator('\0') {
-        status.arg(format!("--config-env={key}=ASSIZE_NOTHING"));
-    }
-
-    let output = status.arg("status").args(options).env("ASSIZE_NOTHING", "").output().ok()?;
-    let lines = output.stdout.split(|byte| *byte == 0);
-    let names = lines.filter_map(|line| platform::paths::from_bytes(line.get("XY ".len()..)?));
-    output.status.success().then(|| names.map(|name| repository.join(name)).collect())
 }
 
 /// Returns the version in the latest tag, such as `1.2` for `v1.2`, if a directory is a whole repository.

@@ -3,13 +3,13 @@
 use std::{
     cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use attest::judgement::TrustState;
 use eval::{Evaluation, Mode};
+use local::ignored::differences::Difference;
 use net::control::NodeClient;
 use protocol::{
     action::{Action, FetchAction},
@@ -89,7 +89,7 @@ pub struct FetchPlan {
     pub unaccepted: Vec<JudgedProvenance>,
     /// The files by which the project differs from its commit, if votes are missing.
     #[doc(hidden)]
-    pub uncommitted: Vec<PathBuf>,
+    pub uncommitted: Vec<Difference>,
     /// `true` if this machine has built an output that the policy does not accept.
     #[doc(hidden)]
     pub has_unaccepted_build: bool,

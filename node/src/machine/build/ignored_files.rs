@@ -79,6 +79,8 @@ impl Machine {
         store: &Store,
         evaluation: &Evaluation,
     ) -> Result<()> {
+        self.check_like_commit(evaluation)?;
+
         // Package sets and releases are public already.
         let mut own =
             evaluation.sources.iter().filter(|source| !self.cache().has_tree_with(&source.path));

@@ -1,53 +1,51 @@
 //! Provides the files of commits, for Git dependencies and for the sources of foreign files.
 
-use std::path::Path;
+use std::path::PathBuf;
 
 use eval::{Request, checkout::Wanted};
-use fetch::git;
-use local::tree::{self, Packed, Tree};
+use fetch::git::{self, Form, Origin};
+use local::tree::{self, Tree};
 use platform::paths::Real as _;
 
-use crate::{
-    archives::files,
-    machine::{Call, Error, PackageOrigin, Result, notice::Notice, purpose::Authorship},
-};
+use crate::machine::{Call, Error, PackageOrigin, Result, notice::Notice, purpose::Authorship};
+
+pub(crate) struct CommitTree {
+    pub(crate) commit: String,
+    pub(crate) tree: Tree,
+    /// The files of LFS whose content is missing.
+    pub(crate) pointers: Vec<PathBuf>,
+}
 
 impl Call {
     /// Returns a commit with its files. Fetches them unless they are in the cache.
-    pub(crate) fn commit_tree(&self, request: git::Request) -> Result<(String, Tree)> {
+    pub(crate) fn commit_tree(&self, origin: Origin, form: Form) -> Result<CommitTree> {
+        let cache = self.machine.cache();
         // The key has the whole request, so that a foreign one never gets a private repository.
-        let key = format!("{request:?}");
-        let find =
-            |nar| Tree::find(self.machine.cache(), &String::from_utf8(nar).ok()?.parse().ok()?);
-        if request.is_exact()
-            && let Some(tree) = self.machine.cache().get(key.as_bytes()).and_then(find)
+        let key = match (&origin, form) {
+            (Origin::Remote(request), Form::Stored) => format!("{request:?}"),
+            _ => format!("{form:?} {origin:?}"),
+        };
+        let find = |nar| Tree::find(cache, &String::from_utf8(nar).ok()?.parse().ok()?);
+        if origin.is_exact()
+            && let Some(tree) = cache.get(key.as_bytes()).and_then(find)
         {
-            return Ok((request.revision, tree));
+            return Ok(CommitTree { commit: origin.revision().into(), tree, pointers: Vec::new() });
         }
+
         self.machine.create_home()?;
-        let repository = &git::shown(&request.url).to_string();
-        self.machine.tell(Notice::FetchingCommit { repository, revision: &request.revision });
-        let ((commit, archive), _scratch) = self.fetching(move |config, scratch| {
-            git::export(&request, tree::BYTES_MAX, config, scratch)
-        })?;
-        let tree = Tree::unpack(self.machine.cache(), &archive)?;
-        self.machine.cache().put(key.as_bytes(), tree.archive.nar.to_string().as_bytes());
-        Ok((commit, tree))
-    }
+        let (repository, revision) = (&origin.location(), origin.revision());
+        self.machine.tell(Notice::FetchingCommit { repository, revision });
+        let (git::Exported { commit, archive, pointers, .. }, _scratch) =
+            self.fetching(move |config, scratch| {
+                git::export(&origin, form, tree::BYTES_MAX, config, scratch)
+            })?;
 
-    /// Reports the rules in a commit's `.gitattributes` files that would give a clone other files.
-    pub(crate) fn report_ignored_attributes(&self, commit: &Tree) -> Result<()> {
-        let packed = Packed::from_path(self.machine.cache(), &commit.path, &[])?;
-        let settings =
-            files(&packed.archive).filter(|(path, _)| Path::new(path).ends_with(".gitattributes"));
-        let text = String::from_iter(settings.map(|(_, content)| String::from_utf8_lossy(content)));
-
-        for rule in ["eol=crlf", "filter=lfs", "working-tree-encoding"] {
-            if text.contains(rule) {
-                self.machine.tell(Notice::IgnoredGitAttribute(rule));
-            }
+        let tree = Tree::unpack(cache, &archive)?;
+        // The user may yet download the missing content.
+        if pointers.is_empty() {
+            cache.put(key.as_bytes(), tree.archive.nar.to_string().as_bytes());
         }
-        Ok(())
+        Ok(CommitTree { commit, tree, pointers })
     }
 
     /// Adds the commit that an evaluation lacks to its request. Returns any other error.
@@ -68,12 +66,8 @@ impl Call {
         let is_foreign = !(wanted.is_named_by_project && may_read_private);
         let key = wanted.key();
         let Wanted { url, commit: revision, .. } = wanted;
-        let (_, tree) = self.commit_tree(git::Request {
-            url,
-            revision,
-            is_foreign,
-            has_foreign_submodules: is_foreign,
-        })?;
+        let remote = git::Request { url, revision, is_foreign, has_foreign_submodules: is_foreign };
+        let CommitTree { tree, .. } = self.commit_tree(Origin::Remote(remote), Form::Stored)?;
         request.sets.insert(key, tree.path.real()?);
         Ok(())
     }

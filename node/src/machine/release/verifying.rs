@@ -214,14 +214,17 @@ fn open(call: &Call, check: &Check<'_>) -> Result<(PathBuf, String)> {
     let (top, shown) = match &check.source {
         Source::Directory(path) => (real(path)?, real(path)?.display().to_string()),
         Source::Git { url, revision } => {
-            let (commit, tree) = call.commit_tree(git::Request {
+            let origin = git::Origin::Remote(git::Request {
                 url: url.clone(),
                 revision: revision.clone(),
                 is_foreign: false,
                 has_foreign_submodules: !check.reads_private_git,
-            })?;
-            call.report_ignored_attributes(&tree)?;
-            (real(&tree.path)?, format!("{}#{commit}", git::shown(url)))
+            });
+            let files = call.commit_tree(origin, git::Form::CheckedOut)?;
+            if let Some(pointer) = files.pointers.first() {
+                call.machine.tell(Notice::LfsPointer(pointer));
+            }
+            (real(&files.tree.path)?, format!("{}#{}", git::shown(url), files.commit))
         }
     };
     match real(&top.join(check.inside))? {
