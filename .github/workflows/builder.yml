@@ -68,10 +68,20 @@ jobs:
           KEY: ${{ secrets.ASSIZE_KEY }}
           ASSIZE_LOGINS: ${{ secrets.ASSIZE_LOGINS }}
         run: |
-          printenv KEY | assize push . --key-file - --archives outputs --split
-          git add .
-          git -c user.name=builder -c user.email=builder@example.org commit --allow-empty -qm votes
-          git push -q || { sleep 10; git push -q; } || { sleep 60; git push -q; }
+          sign() { printenv KEY | assize push . --key-file - --archives outputs --split; }
+          git config user.name builder && git config user.email builder@example.org
+          for pause in 1 10 60; do
+            sign
+            git add . && git commit --allow-empty -qm votes
+            git push -q && exit
+            sleep "$pause"
+            # The branch may have moved, for example for a new version of the group. If another
+            # job has extended the feed, this one must fail.
+            git fetch -q origin mirror || continue
+            for home in feeds/*.home; do git diff --quiet HEAD...FETCH_HEAD -- "${home%.home}" || exit; done
+            git rebase -q --strategy-option=ours FETCH_HEAD
+          done
+          exit 1
       # GitHub does not promise to build pages after a push with the job's token.
       - run: gh api --method POST "repos/$GITHUB_REPOSITORY/pages/builds"
         if: ${{ always() && steps.push.outcome == 'success' && github.event.repository.has_pages }}

@@ -46,6 +46,14 @@ pub(crate) struct CommitArgs {
     commit: Option<String>,
 }
 
+/// Returns the value of [`CommitArgs`], if the command has that option.
+pub(crate) fn commit(matches: &ArgMatches) -> Option<String> {
+    match matches.subcommand() {
+        Some((_, inner)) => commit(inner),
+        None => matches.try_get_one("commit").ok()?.cloned(),
+    }
+}
+
 /// The option of all commands that can make sources public.
 #[derive(clap::Args, Debug, Clone, Copy, Default)]
 pub(crate) struct Ignored {

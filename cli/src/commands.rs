@@ -242,9 +242,7 @@ fn with_terms(call: &Call, command: &Command, matches: &clap::ArgMatches) -> Cal
     let mut call = call
         .with_purpose(purpose(command, matches))
         .with_reading(BuildOptions { no_substitute, ..BuildOptions::default() })
-        .with_commit(
-            matches.subcommand().and_then(|(_, own)| own.try_get_one("commit").ok()?.cloned()),
-        );
+        .with_commit(crate::args::commit(matches));
 
     if has_flag(matches, "offline") {
         call = call.offline();

@@ -16,23 +16,22 @@ pub(crate) struct KeptOptions {
 
 impl KeptOptions {
     pub(crate) fn new(matches: &ArgMatches) -> Self {
-        match matches.subcommand() {
-            Some(("build" | "why", matches)) => {
-                Self { commit: option(matches, "commit", "--commit="), fetch: String::new() }
-            }
-            Some(("fetch", matches)) => Self {
-                commit: option(matches, "commit", "--commit="),
-                fetch: option(matches, "policy", "--policy ") + &option(matches, "output", "-o "),
-            },
-            _ => Self::default(),
-        }
+        let commit =
+            crate::args::commit(matches).map(|revision| format!(" --commit={}", quote(&revision)));
+        let fetch = matches.subcommand_matches("fetch").map(|matches| {
+            option(matches, "policy", "--policy ") + &option(matches, "output", "-o ")
+        });
+        Self { commit: commit.unwrap_or_default(), fetch: fetch.unwrap_or_default() }
     }
 
     /// Appends the options to each command in backticks that takes them.
     pub(crate) fn add_to(&self, hint: &str) -> String {
         let parts = hint.split('`').map(|part| match Vec::from_iter(part.split(' '))[..] {
             ["assize", "fetch", ..] => format!("{part}{}{}", self.commit, self.fetch),
-            ["assize", "build" | "why", ..] => format!("{part}{}", self.commit),
+            ["assize", "build" | "why", ..]
+            | ["assize", "audit", "show" | "diff" | "reproduce", ..] => {
+                format!("{part}{}", self.commit)
+            }
             _ => part.into(),
         });
         Vec::from_iter(parts).join("`")

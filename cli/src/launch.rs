@@ -19,7 +19,7 @@ use node::{
     profile::{LAUNCH, LaunchError, Profile},
     run::{
         Event, RunError,
-        profile::{commands::Commands, projects},
+        profile::{Installed, commands::Commands, projects},
     },
     tools::Tools,
 };
@@ -96,14 +96,7 @@ fn run(
     if profile.refuses(&program) {
         return Err(report::packages::refusal(name.as_str()));
     }
-    // A script's output must not change, and nobody would read the warning there.
-    if io::stderr().is_terminal()
-        && let Some(fault) =
-            fault_marks::take_untold(context.machine.home(), name.as_str(), &program)
-    {
-        context
-            .tell(&escape_line(&format!("assize: warning: {}", report::packages::warning(&fault))));
-    }
+    warn_of_fault(&context, name, &program);
     program.access.extend(profile.allowed(name, &program)?);
     program.access.extend(declared_access(&profile, generation, name)?);
     let question =
@@ -164,6 +157,17 @@ fn run(
         context.tell(&output::hint(&format!("then run `assize upgrade {name}`")));
     }
     code
+}
+
+fn warn_of_fault(context: &Context, name: &Name, program: &Installed) {
+    // A script's output must not change, and nobody would read the warning there.
+    if io::stderr().is_terminal()
+        && let Some(fault) =
+            fault_marks::take_untold(context.machine.home(), name.as_str(), program)
+    {
+        context
+            .tell(&escape_line(&format!("assize: warning: {}", report::packages::warning(&fault))));
+    }
 }
 
 /// Reports a child that has trapped or could not start, and returns its exit code.

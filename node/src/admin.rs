@@ -5,7 +5,6 @@
 //!   `keys.rs` finds.
 //! * `rotation.rs` passes the role on to a new key.
 
-pub(crate) mod catalogue;
 pub mod drafting;
 pub mod keys;
 pub mod rotation;

@@ -79,6 +79,7 @@ pub(crate) struct WholeConfig {
     build_for: Vec<PastedNode>,
     pub(crate) build_unconfined: bool,
     pub(crate) full_graph: bool,
+    pub(crate) node: crate::duties::Duties,
     seed: Seed,
     alert: Vec<String>,
 }
@@ -142,6 +143,9 @@ impl WholeConfig {
 
         if let Some(path) = whole.share.iter().find(|path| path.is_relative()) {
             return Err(ConfigError::RelativeShare(path.clone()));
+        }
+        if whole.node.site.as_ref().is_some_and(|site| site.is_relative()) {
+            return Err(invalid("node.site", "expected an absolute path"));
         }
         if whole.jobs == Some(0) || whole.watch.jobs == 0 {
             return Err(ConfigError::NoJobs);

@@ -201,9 +201,17 @@ impl InstallRecord {
             return Ok(());
         }
 
+        let text = serde_json::to_vec(self)?;
+        if text.len() as u64 > BYTES_MAX {
+            let limit = BYTES_MAX >> 20;
+            return Err(io::Error::other(format!(
+                "the program's steps exceed the limit of {limit} MiB"
+            )));
+        }
+
         let directory = home.join(DIRECTORY);
         fs::create_dir_all(&directory)?;
-        document::write(&directory.join(program.fingerprint()), &serde_json::to_vec(self)?)?;
+        document::write(&directory.join(program.fingerprint()), &text)?;
         refuted::set(home, &program.fingerprint(), false)
     }
 }

@@ -19,6 +19,8 @@ pub mod compat;
 pub mod config;
 #[doc(hidden)]
 pub mod daemon;
+#[doc(hidden)]
+pub mod duties;
 pub mod evidence;
 #[doc(hidden)]
 pub mod fault_marks;

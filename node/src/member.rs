@@ -3,13 +3,15 @@
 //! * `agenda.rs` orders the packages that lack the member's vote, and `builds.rs` builds them.
 //! * `reports.rs` signs the member's results, and checks those of the others.
 //! * `statements.rs` finds the acknowledgements and approvals that are due.
-//! * `set_review.rs` examines the sets that the member acknowledges.
+//! * `set_review.rs` examines the sets that the member acknowledges. It compares each with the
+//!   catalogue from `cataloguing.rs`, which admins use too.
 //! * `pushing.rs` writes all that to a mirror.
 //! * `inventory.rs` lists the group's archives, and `upkeep.rs` plans which ones the store keeps.
 
 pub(crate) mod agenda;
 pub mod builder_keys;
 pub mod builds;
+pub(crate) mod cataloguing;
 mod disk_space;
 pub(crate) mod inventory;
 pub mod pushing;

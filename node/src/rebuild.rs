@@ -37,8 +37,9 @@ use protocol::{
     statement::{Body, FailureKind, Signed},
     trace::Trace,
 };
-use store::{LookupError, Realisation, Store};
+use store::{LookupError, Realisation, Store, retention::RetentionMarks};
 use sync::CurrentMirrors;
+use tracing::warn;
 use trust::{audit::ActionResult, limits::PROVENANCE_TIME_MAX};
 
 use self::mirrored::Disclosure;
@@ -211,6 +212,8 @@ pub struct Rebuilder {
     key: Attester,
     limits: Limits,
     mirrors: CurrentMirrors,
+    /// `true` if the rebuilder chooses its own actions, so that a node may evict their archives.
+    pub(crate) is_unattended: bool,
 }
 
 /// The result of one execution.
@@ -265,6 +268,7 @@ impl Rebuilder {
             key,
             limits,
             mirrors: Arc::new(|| Ok(None)),
+            is_unattended: false,
         }
     }
 
@@ -391,8 +395,25 @@ impl Rebuilder {
             return Ok(Rebuilt::Built { realisation, attested });
         }
         let begun = Instant::now();
-        let execution = self.execute(&subject, allowance, progress).await?;
-        self.conclude(&subject.id, subject.known, execution, begun.elapsed())
+        let execution = self.execute(&subject, allowance, progress).await;
+        self.mark_repeated(&subject, execution.as_ref().ok());
+        self.conclude(&subject.id, subject.known, execution?, begun.elapsed())
+    }
+
+    /// A failure is only logged, because the vote matters more than the room.
+    fn mark_repeated(&self, subject: &Subject, execution: Option<&Execution>) {
+        if !self.is_unattended || subject.is_own {
+            return;
+        }
+
+        let mut nars = Vec::from_iter(subject.known.action.inputs().copied());
+        if let Some(Execution::Built(executed)) = execution {
+            nars.extend(executed.outputs.values().map(|output| output.nar));
+        }
+        nars.retain(|nar| self.store().contains(nar));
+        if let Err(error) = RetentionMarks::new(self.store().home()).touch_repeated(nars) {
+            warn!(%error, "cannot mark the archives of a repeated build");
+        }
     }
 
     /// Executes an action `times` times (at least once), even if a result is already on record, and

@@ -267,7 +267,8 @@ impl Schedule {
 }
 
 impl Watch {
-    pub fn new(rebuilder: Rebuilder, config: Config) -> Self {
+    pub fn new(mut rebuilder: Rebuilder, config: Config) -> Self {
+        rebuilder.is_unattended = true;
         Self {
             schedule: Arc::new(Schedule::new(&config)),
             queue: Queue::new(rebuilder.attester(), config.votes),

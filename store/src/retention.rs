@@ -3,6 +3,7 @@
 //! ```text
 //! spared/NAME/nar-…                      garbage collection keeps these archives
 //! {steps,outputs,sources}/nar-…          the role of an archive in the group's sets
+//! repeated/nar-…                         a rebuilder has last used the archive at the file's time
 //! ```
 //!
 //! Marks are only added while a set is in use. An output thus stays protected when its votes cease
@@ -13,6 +14,7 @@ use std::{
     fs::{self, File},
     io,
     path::{Path, PathBuf},
+    time::SystemTime,
 };
 
 use protocol::id::NarHash;
@@ -22,6 +24,8 @@ use crate::{
     disk::{self, IoContext as _},
     marks,
 };
+
+const REPEATED: &str = "repeated";
 
 /// The reason why a group needs an archive. If it has several, the greatest applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,10 +74,37 @@ impl RetentionMarks {
         Ok(roles)
     }
 
-    /// Drops the mark of a step that has left the store. Each set has thousands of steps.
+    /// Notes that a rebuilder has just used or made these archives, for an action of another builder.
+    pub fn touch_repeated(&self, nars: impl IntoIterator<Item = NarHash>) -> io::Result<()> {
+        let directory = self.0.join(REPEATED);
+        fs::create_dir_all(&directory)?;
+        for nar in nars {
+            File::create(marks::path(&directory, &nar))?.set_modified(SystemTime::now())?;
+        }
+        Ok(())
+    }
+
+    /// Returns the archives of [`RetentionMarks::touch_repeated`], with the times of their last use.
+    pub fn repeated(&self) -> Result<BTreeMap<NarHash, SystemTime>, DiskError> {
+        let mut used = BTreeMap::new();
+        if self.0.join(REPEATED).exists() {
+            disk::walk(&self.0.join(REPEATED), &mut |path, metadata| {
+                used.extend(
+                    path.file_name()
+                        .and_then(marks::parse::<NarHash>)
+                        .zip(metadata.modified().ok()),
+                );
+            })?;
+        }
+        Ok(used)
+    }
+
+    /// Drops the marks of a step that has left the store. Each set has thousands of steps.
     pub(crate) fn forget_step(&self, nar: &NarHash) {
         // Most archives have no such mark, and a remaining one is still true.
-        let _ = fs::remove_file(marks::path(&self.0.join(Role::Step.directory()), nar));
+        for directory in [Role::Step.directory(), REPEATED] {
+            let _ = fs::remove_file(marks::path(&self.0.join(directory), nar));
+        }
     }
 
     /// Adds archives to a list that garbage collection spares. They need not be in the store yet.

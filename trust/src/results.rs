@@ -34,7 +34,7 @@ use crate::{
 };
 
 /// The name of the releases that sign a report.
-pub(crate) const STATEMENT: &str = "assize-results";
+const STATEMENT: &str = crate::group::statements::REPORT;
 
 /// The format of a report, which is the version of its release.
 const FORMAT: &str = "1";

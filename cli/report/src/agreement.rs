@@ -10,10 +10,7 @@ use trust::{
     policy::{Policy, Rule},
 };
 
-use crate::{
-    exit::CliError,
-    output::{count, list},
-};
+use crate::output::{count, list};
 
 /// The way to agree to a change.
 pub const REVIEW: &str = "run `assize join` to review the change, and to agree to it";
@@ -64,7 +61,10 @@ pub(crate) fn unacknowledged(HeldSet { set, missing }: &HeldSet) -> String {
 
 /// Returns the approvals and the acknowledgements that users lack, if this machine is a member's or
 /// an admin's. Other users get a warning when they refresh the group.
-pub fn awaited(call: &Call, Standing { trust, .. }: &Standing) -> Result<Vec<Awaited>, CliError> {
+pub fn awaited(
+    call: &Call,
+    Standing { trust, .. }: &Standing,
+) -> node::machine::Result<Vec<Awaited>> {
     let Some(Outstanding { approvals, set }) = call.outstanding(trust)? else {
         return Ok(Vec::new());
     };

@@ -14,8 +14,9 @@ use node::{
     attest::{self, AttestError},
     control::NodeClient,
     daemon::FREE_BYTES_MIN,
+    machine::notice::{SetAlert, SetFault},
     machine::{Call, notice::FalseEntry},
-    member::set_review::{self, SetAlert, SetFault},
+    member::set_review,
 };
 use platform::files::free_space;
 use protocol::plain::escape_line;

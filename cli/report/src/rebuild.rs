@@ -24,7 +24,7 @@ pub fn rebuild_error(action: &ActionId, error: &RebuildError) -> CliError {
     let (code, hint) = match error {
         RebuildError::Unknown { .. } => (
             Code::NotFound,
-            "name the package instead of the action, or run `assize peer add TICKET` to connect to a node that has executed it".into(),
+            "name the package instead of the action, with `--commit=REVISION` for an earlier commit, or run `assize peer add TICKET` to connect to a node that has executed it".into(),
         ),
         RebuildError::NoFile { .. }
         | RebuildError::UnknownSize { .. } => (
@@ -59,7 +59,7 @@ pub fn rebuild_error(action: &ActionId, error: &RebuildError) -> CliError {
         RebuildError::Download(_)
         | RebuildError::Node(_)
         | RebuildError::Provenance(ProvenanceError::Node(_)) => {
-            (Code::Unreachable, "run `assize node status` to see the connected peers".into())
+            (Code::Unreachable, "run `assize doctor` to check the mirrors and the peers".into())
         }
         RebuildError::Build(BuildError::TimedOut { .. }) => (
             Code::TimedOut,

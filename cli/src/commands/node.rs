@@ -18,8 +18,10 @@ use std::{
 use node::{
     control::{Control, NodeClient},
     driver::{Command, Driver, NodeEvent},
+    duties::{Duties, Duty},
     machine::COMMAND_CAPACITY,
     net::{Config, Multiaddr},
+    shell::quote,
     watch::{self, Event, Watch},
 };
 use platform::{
@@ -27,6 +29,7 @@ use platform::{
     process,
 };
 use report::{exit::CliError, log_file::LogFile, network::Log, rebuild::log_line};
+use serde_json::json;
 use store::Store;
 use tokio::sync::mpsc;
 use web::{
@@ -50,12 +53,14 @@ pub(crate) enum NodeCommand {
     /// Run a node in the foreground, logging to stderr
     ///
     /// Prints its addresses, which others can pass to `assize peer add`. Listens on port 4720 by
-    /// default. Press Ctrl-C to stop it.
+    /// default. Press Ctrl-C to stop it. The setting `node` has defaults for `--http`, `--site`,
+    /// `--watch`, `--metrics` and `--dashboard`.
     #[command(after_help = examples!("assize node run", "assize node run --no-mdns --no-dashboard"))]
     Run(Run),
     /// Start a node in the background
     ///
-    /// The node writes its log to `node.log` in the store's directory.
+    /// The node writes its log to `node.log` in the store's directory. The setting `node` has
+    /// defaults for `--http`, `--site`, `--watch`, `--metrics` and `--dashboard`.
     #[command(after_help = examples!("assize node start", "assize node start --watch"))]
     Start(Run),
     /// Show the running node's addresses, peers, duties and disagreements
@@ -143,6 +148,7 @@ impl Run {
         let configured = context.machine.config()?;
         let config = self.network_config(configured.network)?;
         let settings = context.machine.node_settings()?;
+        let duties = self.duties(context)?;
         let peers = parse_addresses(&self.peer)?;
         let own = context.machine.keys().attester()?;
         let (store, service) = context.machine.serve_store()?;
@@ -152,7 +158,7 @@ impl Run {
         crate::diagnostics::redirect(&log);
         let client = || NodeClient::InProcess(commands.clone());
         let builder = context.call().builder_for_peers(&store, client(), event_writer(&log))?;
-        let watch = match self.watch {
+        let watch = match duties.watch {
             true => Some(unattended_watch(context, &store, client(), configured.watch)?),
             false => None,
         };
@@ -167,17 +173,21 @@ impl Run {
             settings.relay_rate.inspect(|rate| driver.limit_relay(*rate));
             let dashboard = match self.no_dashboard {
                 true => None,
-                false => Some(Dashboard::bind(self.dashboard).await?),
+                false => Some(Dashboard::bind(duties.dashboard).await?),
             };
-            if let Some(address) = self.http {
-                let server = Server::bind(address, self.site.as_deref(), store.clone()).await?;
+            if let Some(address) = duties.http {
+                let server = Server::bind(address, duties.site.as_deref(), store.clone()).await?;
                 tokio::spawn(server.with_cache(context.machine.cache()).serve());
             }
-            let control =
-                Control::bind(store.home(), self.metrics).await?.with_requester(driver.requester());
+            let control = Control::bind(store.home(), duties.metrics)
+                .await?
+                .with_requester(driver.requester());
             stop_on_signal(commands.clone())?;
             tokio::spawn(notify_watchdog(commands.clone()));
             self.push.iter().try_for_each(|place| super::push::Push::remember(place, context))?;
+            for message in renew_duties(context, &duties) {
+                event_writer(&log)(NodeEvent::Warning { message });
+            }
             let tasks = tasks::spawn(context, &store, &log, driver.vitals());
             let watches = watch.is_some();
             let monitor = Monitor::with_call(context.call(), store.clone());
@@ -207,6 +217,17 @@ impl Run {
         ran.map(|()| ExitCode::SUCCESS)
     }
 
+    /// Returns the duties in these flags, and else in the settings.
+    fn duties(&self, context: &Context) -> Result<Duties, CliError> {
+        let mut duties = context.machine.configured_duties()?;
+        duties.http = self.http.or(duties.http);
+        duties.site = self.site.as_deref().map(std::path::absolute).transpose()?.or(duties.site);
+        duties.watch |= self.watch;
+        duties.metrics = self.metrics.or(duties.metrics);
+        duties.dashboard = self.dashboard.or(duties.dashboard);
+        Ok(duties)
+    }
+
     /// Applies these flags to the configuration, and returns the result.
     fn network_config(&self, mut config: Config) -> Result<Config, CliError> {
         if !self.listen.is_empty() {
@@ -217,6 +238,30 @@ impl Run {
         }
         Ok(config)
     }
+}
+
+/// Returns a warning for each duty that only the store's last node had.
+fn ended_duties(context: &Context, duties: &Duties) -> Vec<String> {
+    let describe = |Duty { name, value, .. }| {
+        let option = value.as_ref().map(|value| format!(" {}", quote(value))).unwrap_or_default();
+        let setting = value.map_or(json!(true), |value| json!(value));
+        format!(
+            "the last node ran with `--{name}{option}`, and this one does not; to keep that \
+             across restarts, add `node: {{ {name}: {setting} }}` to `{}`",
+            context.machine.config_file().display()
+        )
+    };
+    match duties.ended(context.machine.home()) {
+        Ok(ended) => ended.into_iter().map(describe).collect(),
+        Err(error) => vec![error.to_string()],
+    }
+}
+
+/// Like [`ended_duties`], and saves these for the next start. A full disk must not stop a node.
+fn renew_duties(context: &Context, duties: &Duties) -> Vec<String> {
+    let mut warnings = ended_duties(context, duties);
+    warnings.extend(duties.remember(context.machine.home()).err().map(|error| error.to_string()));
+    warnings
 }
 
 /// Returns a function that writes a node's events to the log.

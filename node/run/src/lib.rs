@@ -43,6 +43,8 @@ use tokio::sync::oneshot;
 pub use component::{Destination, Rule};
 use profile::commands::Commands;
 pub use resolve::real_path;
+#[doc(hidden)]
+pub use resolve::real_path_while;
 use running::Running;
 use signals::Signals;
 use system::children::Family;

@@ -124,6 +124,12 @@ pub fn real_path(path: &Path) -> std::io::Result<PathBuf> {
     Ok(resolve(&std::path::absolute(path)?, true, |_| true)?)
 }
 
+/// Like [`real_path`], but fails at the first path on the way for which `visit` returns `false`.
+#[doc(hidden)]
+pub fn real_path_while(path: &Path, visit: impl FnMut(&Path) -> bool) -> std::io::Result<PathBuf> {
+    Ok(resolve(&std::path::absolute(path)?, true, visit)?)
+}
+
 /// Returns the flag for opening a file with these rights. A file without any is opened for reading.
 pub(crate) fn access_mode(reads: bool, writes: bool) -> OFlags {
     match (reads, writes) {

@@ -55,7 +55,8 @@ pub struct Changes {
     /// The fields of the policy to replace.
     pub policy: Option<Value>,
     pub packages: Option<Project>,
-    /// The packages to build. `.` stands for all, and an empty list keeps the selection.
+    /// The packages to build. `.` stands for all, `none` for none, and an empty list keeps the
+    /// selection.
     pub only: Vec<String>,
     /// The time until users take a new set.
     pub delay: Duration,
@@ -293,6 +294,9 @@ fn member_names(members: &Roster) -> Vec<String> {
 
 /// Adds a member without the user's note about them, which is private.
 fn add_member(members: &mut Roster, name: &Name, attester: Attester) -> Result<()> {
+    if members.get(name).is_some_and(|member| member.key != attester.key) {
+        return Err(ExtraError::MemberExists { name: name.clone(), key: attester.key }.into());
+    }
     members.add(name.clone(), Attester { note: None, ..attester }).map_err(GroupError::Roster)?;
     Ok(())
 }

@@ -4,8 +4,9 @@ use attest::{AttestError, key::Doubt};
 use sync::LastRefresh;
 use trust::group::{Document, GroupError};
 
-use super::{Admin, catalogue, keys};
+use super::{Admin, keys};
 use crate::machine::{Call, Error, Machine, MemberError, Reach, Result, error::extra::ExtraError};
+use crate::member::cataloguing;
 
 impl Admin {
     /// Returns the version that a draft would replace, if the store has it. Fails unless this
@@ -68,7 +69,7 @@ impl Admin {
             if known.iter().any(|old| old.id() == set.id()) {
                 continue;
             }
-            match catalogue::difference(&self.call, set) {
+            match cataloguing::difference(&self.call, set) {
                 Ok(None) => {}
                 Ok(Some(name)) => return Err(ExtraError::FalseCatalogue(name).into()),
                 Err(Error::Interrupted) => return Err(Error::Interrupted),

@@ -9,8 +9,9 @@ use protocol::id::GroupId;
 use store::Store;
 
 use crate::{
+    machine::notice::{SetAlert, SetFault},
     machine::{Call, Result},
-    member::set_review::{self, SetAlert, SetFault},
+    member::set_review,
 };
 
 /// Interval at which an alert is examined again, because it ends by itself.

@@ -7,13 +7,16 @@ use std::{
 };
 
 use fetch::FetchError;
-use protocol::{id::ActionId, key::AttesterKey, name::Name};
+use protocol::{
+    id::{ActionId, NarHash},
+    key::AttesterKey,
+    name::Name,
+};
 use trust::verdict::Verdict;
 
 use super::Error;
 use crate::{
-    install_records::Fault, lag::Lag, member::set_review::SetAlert, realise::RealiseError,
-    set_updates::SetUpdate, setup::Setup,
+    install_records::Fault, lag::Lag, realise::RealiseError, set_updates::SetUpdate, setup::Setup,
 };
 
 /// Something that the user should know, and that does not make an operation fail. All texts may
@@ -137,8 +140,10 @@ pub enum Notice<'n> {
     },
 
     // Verification.
-    /// A commit's `.gitattributes` has a rule that would change the files of a clone.
-    IgnoredGitAttribute(&'n str),
+    /// A commit keeps this file in Git LFS, whose content is not downloaded.
+    LfsPointer(&'n std::path::Path),
+    /// The sources that become public differ from their commit.
+    SharingUnlikeCommit(&'n [local::ignored::differences::Difference]),
     /// This version's packages replace a built-in set that it does not know.
     UnknownBuiltinSet(&'n Name),
     /// A foreign source pins a set that is not part of Assize.
@@ -229,4 +234,19 @@ pub struct FalseEntry {
     pub key: AttesterKey,
     pub member: Name,
     pub package: String,
+}
+
+/// A fault that keeps a member from reviewing a set.
+pub struct SetAlert {
+    pub set: NarHash,
+    pub fault: SetFault,
+}
+
+pub enum SetFault {
+    /// The set or its catalogue cannot be downloaded or evaluated.
+    Unavailable(Error),
+    /// The catalogue differs from the set about this name.
+    Catalogue(String),
+    /// The set was already due when the member learned of it.
+    Unreviewed,
 }

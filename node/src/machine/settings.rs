@@ -95,6 +95,11 @@ impl Machine {
         Ok(self.whole_config()?.node())
     }
 
+    #[doc(hidden)]
+    pub fn configured_duties(&self) -> Result<crate::duties::Duties> {
+        Ok(self.whole_config()?.node)
+    }
+
     pub(crate) fn whole_config(&self) -> Result<WholeConfig> {
         let (path, settings) = self.settings()?;
         WholeConfig::from_settings(settings).map_err(|error| failed(path, error))

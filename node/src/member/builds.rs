@@ -18,6 +18,7 @@ use store::{GetError, LookupError, Store, retention::RetentionMarks};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 use trust::{
+    group::Document,
     resolve::{NodeState, OutputSource},
     turns::Duty,
 };
@@ -28,7 +29,7 @@ use super::{
     disk_space::Space,
     inventory::Scanner,
     reports::{Reporter, notes, signing},
-    set_review,
+    set_review, statements,
 };
 use crate::machine::{
     BuildOptions, Call, Error, MemberError, Reach, Result, notice::Notice, purpose::Purpose,
@@ -123,13 +124,8 @@ pub fn build(call: &Call, work: &GroupWork<'_>) -> Result<GroupBuild> {
         result = member.build_each(agenda, publish)?;
     }
 
-    // If the key cannot sign, the builds have already said so. A push or the node signs the report
-    // later.
-    if is_own
-        && let Some(reporter) = Reporter::open(call, &store)?
-        && let Err(error) = reporter.check_and_sign(|| machine.unlocked_key())
-    {
-        debug!(%error, "cannot sign the results");
+    if is_own {
+        sign_after_builds(call, &store)?;
     }
 
     if result.done.len() == all.len() {
@@ -138,6 +134,28 @@ pub fn build(call: &Call, work: &GroupWork<'_>) -> Result<GroupBuild> {
 
     result.sort_like(&all);
     Ok(result)
+}
+
+/// Signs the acknowledgement and the report, so that users can take the set as soon as this command
+/// has ended. If the key cannot sign, the builds have already said so. A push or the node then signs
+/// later.
+fn sign_after_builds(call: &Call, store: &Arc<Store>) -> Result<()> {
+    let machine = &call.machine;
+    let acknowledge = |group: Document| -> Result<()> {
+        let attester = call.attester(machine.unlock_silently(machine.key()?)?, Reach::Peers);
+        attester.append(store, group.acknowledge())?;
+        Ok(())
+    };
+    if let Some(Err(error)) = statements::unacknowledged(machine, store)?.map(acknowledge) {
+        debug!(%error, "cannot acknowledge the group's version");
+    }
+
+    if let Some(reporter) = Reporter::open(call, store)?
+        && let Err(error) = reporter.check_and_sign(|| machine.unlocked_key())
+    {
+        debug!(%error, "cannot sign the results");
+    }
+    Ok(())
 }
 
 /// Fails if no source has answered. A job with a key file learns its earlier votes from the

@@ -13,7 +13,7 @@ use attest::{
     agreement::Agreement, group_settings::LocalGroupSettings, judgement::TrustState, key::KeyFile,
     read_access::ReadAccess,
 };
-use mirror::{Destination, diskless, hosting, push};
+use mirror::{Destination, caching::Audience, diskless, hosting, push};
 use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name, release::Release};
 use store::Store;
 use sync::Depth;
@@ -106,7 +106,7 @@ pub fn push(call: &Call, place: &Path, options: PushOptions) -> Result<Pushed> {
 
     let public_version = public_version(&call.machine)?;
     let archives = archives_or_default(&call.machine, options.archives)?;
-    let to = Arc::new(destination(&call.machine, &store, place)?);
+    let to = Arc::new(destination(&call.machine, &store, place, options.sources)?);
     call.refresh_unless_recent(&store, Depth::WholeFeeds)?;
 
     let push = Push { call, store, to, public_version };
@@ -117,7 +117,7 @@ pub fn push(call: &Call, place: &Path, options: PushOptions) -> Result<Pushed> {
 
 /// Adds the feeds of all voters to the site in `directory`.
 pub fn push_feeds(call: &Call, store: &Arc<Store>, directory: &Path) -> Result<()> {
-    let to = destination(&call.machine, store, directory)?;
+    let to = destination(&call.machine, store, directory, None)?;
     call.with_whole_feeds().load_votes(store)?;
 
     let trust = call.judgement(store, None)?;
@@ -158,7 +158,7 @@ pub fn revision(machine: &Machine, store: &Store) -> Result<String> {
 
 pub fn write_page(call: &Call, place: &Path, page: String) -> Result<()> {
     let store = call.machine.store()?;
-    let to = destination(&call.machine, &store, place)?;
+    let to = destination(&call.machine, &store, place, None)?;
     Ok(call.block_on_thread(move || hosting::write_page(&to, &page))??)
 }
 
@@ -177,7 +177,7 @@ impl Push {
             None => BTreeSet::new(),
         };
         let signer = if let Some(builder) = &builder {
-            self.prepare_builder(builder.attester(), group.as_ref())?;
+            self.prepare_builder(builder.attester(), chain)?;
             keys.remove(&builder.attester());
             Some(builder.clone())
         } else {
@@ -205,9 +205,6 @@ impl Push {
             Some(key) => trust.voters().name_of(&key.attester()).cloned(),
             None => group.as_ref().and_then(|group| group.member(&own)).cloned(),
         };
-        if let (Some(_), Some(chain), Some(member)) = (&builder, chain, &member) {
-            set_review::warn_if_new(call, store, chain, member)?;
-        }
         let builder_statements = match chain {
             Some(chain) => statements::for_builder(&call.machine, chain)?,
             None => Vec::new(),
@@ -243,9 +240,16 @@ impl Push {
         Ok(pushed)
     }
 
-    /// Lets a key from a file sign this store's builds, and checks the others' results for it.
-    fn prepare_builder(&self, key: AttesterKey, group: Option<&Document>) -> Result<()> {
-        builder_keys::sign_as(&self.call.machine, &self.store, group, key)?;
+    /// Lets a key from a file sign this store's builds, and checks the sets and the others' results
+    /// for it.
+    fn prepare_builder(&self, key: AttesterKey, chain: Option<&Chain>) -> Result<()> {
+        builder_keys::sign_as(&self.call.machine, &self.store, chain.map(Chain::current), key)?;
+        if let Some(chain) = chain
+            && let Some(member) = chain.current().member(&[key])
+        {
+            set_review::warn_if_new(&self.call, &self.store, chain, member)?;
+        }
+
         match Reporter::open(&self.call, &self.store)? {
             Some(reporter) => reporter.warn_of_false_entries(&[key]),
             None => Ok(()),
@@ -482,6 +486,18 @@ fn has_guarded_mirror(machine: &Machine, group: &Document) -> Result<bool> {
     Ok(false)
 }
 
-fn destination(machine: &Machine, store: &Store, place: &Path) -> Result<Destination> {
-    Ok(Destination::open(place, store, &machine.config()?.fetch)?)
+fn destination(
+    machine: &Machine,
+    store: &Store,
+    place: &Path,
+    sources: Option<Sources>,
+) -> Result<Destination> {
+    let mut is_private = sources == Some(Sources::Private) || !is_public(machine);
+    // A job's logins are not in its store.
+    for mirror in machine.group()?.iter().flat_map(|group| &group.terms().mirrors) {
+        is_private |= machine.group_files().has_login(mirror)?;
+    }
+
+    let audience = if is_private { Audience::Private } else { Audience::Public };
+    Ok(Destination::open_for(audience, place, store, &machine.config()?.fetch)?)
 }

@@ -4,31 +4,18 @@
 use std::{sync::Arc, time::Duration};
 
 use attest::{agreement::Agreement, confirmed_sets, group::Membership, summary::Acknowledged};
-use protocol::{id::NarHash, name::Name};
+use protocol::name::Name;
 use store::Store;
 use trust::group::{Chain, Document, PackageSet};
 
-use crate::{
-    admin::catalogue,
-    machine::{Call, Error, Result, notice::Notice},
+use super::cataloguing;
+use crate::machine::{
+    Call, Error, Result,
+    notice::{Notice, SetAlert, SetFault},
 };
 
 /// Time for which a member is alerted to a set that had no delay. It is the usual delay.
 const HURRY_ALERT_TIME: Duration = Duration::from_hours(3 * 24);
-
-pub struct SetAlert {
-    pub set: NarHash,
-    pub fault: SetFault,
-}
-
-pub enum SetFault {
-    /// The set or its catalogue cannot be downloaded or evaluated.
-    Unavailable(Error),
-    /// The catalogue differs from the set about this name.
-    Catalogue(String),
-    /// The set was already due when the member learned of it.
-    Unreviewed,
-}
 
 /// Sends a notice for each alert of [`review`].
 pub(crate) fn warn(call: &Call, store: &Arc<Store>, member: &Name) -> Result<()> {
@@ -129,7 +116,7 @@ fn content_fault(call: &Call, set: &PackageSet) -> Result<Option<SetFault>> {
         return Ok(None);
     }
 
-    match call.set_tree(set).and_then(|_| catalogue::difference(call, set)) {
+    match call.set_tree(set).and_then(|_| cataloguing::difference(call, set)) {
         Ok(difference) => {
             let saved = difference.as_ref().map_or("=".into(), |name| format!("!{name}"));
             cache.put(key.as_bytes(), saved.as_bytes());

@@ -4,6 +4,7 @@
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
+    time::SystemTime,
 };
 
 use protocol::{id::NarHash, output::Output};
@@ -45,9 +46,17 @@ pub(crate) struct Package {
 /// An archive in the store.
 pub(crate) struct Stored {
     pub(crate) archive: Output,
-    /// `None` if the archive must stay, for example because the store's owner has built it for
-    /// themselves.
-    pub(crate) role: Option<Role>,
+    pub(crate) keeper: Keeper,
+}
+
+/// The reason why an archive is in the store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Keeper {
+    /// The archive must stay, for example because the store's owner has built it for themselves.
+    Owner,
+    Group(Role),
+    /// The node has last needed the archive at this time, to repeat another builder's action.
+    Rebuilder(SystemTime),
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -125,9 +134,9 @@ pub(crate) fn plan(
     unavailable: &BTreeSet<NarHash>,
     mut limits: Limits,
 ) -> Plan {
-    let roles = BTreeMap::from_iter(stored.iter().map(|entry| (entry.archive.nar, entry.role)));
+    let keepers = BTreeMap::from_iter(stored.iter().map(|entry| (entry.archive.nar, entry.keeper)));
     let mut plan =
-        Plan { build: unfinished(sets, |nar| roles.contains_key(nar)), ..Plan::default() };
+        Plan { build: unfinished(sets, |nar| keepers.contains_key(nar)), ..Plan::default() };
 
     // The pages lead to everything else, and a member checks them even if it is no seed node.
     let pages = Vec::from_iter(sets.iter().flat_map(|set| set.pages.iter().copied()));
@@ -140,9 +149,10 @@ pub(crate) fn plan(
 
     // Sources, needed archives and the owner's archives stay, even beyond the limits.
     let mut decided = BTreeSet::new();
-    for Stored { archive, role } in stored {
-        let is_served = *role == Some(Role::Source) || needed_nars.contains(&archive.nar);
-        if is_served || role.is_none() {
+    for Stored { archive, keeper } in stored {
+        let is_served =
+            *keeper == Keeper::Group(Role::Source) || needed_nars.contains(&archive.nar);
+        if is_served || *keeper == Keeper::Owner {
             plan.lacks_room |= !limits.has_room(archive.size, is_served);
             limits.take(archive.size, is_served);
             decided.insert(archive.nar);
@@ -160,8 +170,8 @@ pub(crate) fn plan(
             limits.bytes = limits.bytes.saturating_sub(std::mem::take(&mut limits.headroom));
         }
 
-        if let Some(role) = roles.get(&nar) {
-            plan.keep_or_evict(archive, *role, &mut limits);
+        if let Some(keeper) = keepers.get(&nar) {
+            plan.keep_or_evict(archive, *keeper, &mut limits);
             continue;
         }
 
@@ -181,8 +191,8 @@ pub(crate) fn plan(
 
 impl Plan {
     /// Gives a stored archive its room, or evicts it if too little is left.
-    fn keep_or_evict(&mut self, archive: Output, role: Option<Role>, limits: &mut Limits) {
-        let is_served = role != Some(Role::Step);
+    fn keep_or_evict(&mut self, archive: Output, keeper: Keeper, limits: &mut Limits) {
+        let is_served = keeper != Keeper::Group(Role::Step);
         if limits.has_room(archive.size, is_served) {
             limits.take(archive.size, is_served);
             return;
@@ -246,11 +256,24 @@ fn optional(sets: &[Set], stored: &[Stored]) -> Vec<Output> {
         archives.push(set.archive);
         archives.extend(set.packages.iter().flat_map(|package| &package.sources));
     }
+
+    // A team adds a commit with every push. Its toolchain is used each time, and so goes last.
+    let mut repeated = Vec::new();
+    for entry in stored {
+        if let Keeper::Rebuilder(used) = entry.keeper {
+            repeated.push((used, entry.archive));
+        }
+    }
+    repeated.sort_by_key(|(used, _)| Reverse(*used));
+    archives.extend(repeated.into_iter().map(|(_, archive)| archive));
     archives
 }
 
 fn with_role(stored: &[Stored], role: Role) -> impl Iterator<Item = Output> {
-    stored.iter().filter(move |entry| entry.role == Some(role)).map(|entry| entry.archive)
+    stored
+        .iter()
+        .filter(move |entry| entry.keeper == Keeper::Group(role))
+        .map(|entry| entry.archive)
 }
 
 #[cfg(test)]
@@ -302,18 +325,20 @@ mod tests {
         ]
     }
 
-    /// Returns the role that a name stands for. `?` is an archive of the store's owner.
-    fn role(name: char) -> Option<Role> {
+    /// Returns the keeper that a name stands for. `(` is from an older commit than `)`.
+    fn keeper(name: char) -> Keeper {
         match name {
-            'A'..='Z' => Some(Role::Source),
-            'a'..='z' => Some(Role::Output),
-            '0'..='9' => Some(Role::Step),
-            _ => None,
+            'A'..='Z' => Keeper::Group(Role::Source),
+            'a'..='z' => Keeper::Group(Role::Output),
+            '0'..='9' => Keeper::Group(Role::Step),
+            '(' => Keeper::Rebuilder(SystemTime::UNIX_EPOCH),
+            ')' => Keeper::Rebuilder(SystemTime::now()),
+            _ => Keeper::Owner,
         }
     }
 
     fn stored(names: &str) -> Vec<Stored> {
-        names.chars().map(|name| Stored { archive: archive(name), role: role(name) }).collect()
+        names.chars().map(|name| Stored { archive: archive(name), keeper: keeper(name) }).collect()
     }
 
     #[test]
@@ -332,6 +357,8 @@ mod tests {
             ("", 30, 100, "CcS", "", false),
             ("", 20, 100, "Cc", "", true),
             ("rR", 40, 100, "CcS", "r", false),
+            ("()21orcCROS?", 110, 200, "", "(", false),
+            ("()21orcCROS?", 100, 200, "", ")(", false),
         ] {
             let limits = Limits { seeds: true, bytes, served_bytes, headroom: 0 };
             let plan = plan(&sets(), &stored(present), &[].into(), limits);

@@ -28,6 +28,15 @@ const HEADER: &str = "assize access ";
 /// Maximum number of permissions. A colleague must be able to review all of them.
 const PERMISSIONS_MAX: usize = 256;
 
+/// Maximum length of a path, in bytes.
+const PATH_BYTES_MAX: usize = 4096;
+
+/// Maximum effort for resolving all paths of a file. Each lookup costs its path's length and
+/// [`LOOKUP_EFFORT`]. The shell's hook reads the file of any checkout, which may have long chains of
+/// symlinks.
+const EFFORT_MAX: usize = 4 << 20;
+const LOOKUP_EFFORT: usize = 256;
+
 /// The permissions of each command. Their paths are those on this machine, without symlinks.
 pub type Declared = BTreeMap<Name, Access>;
 
@@ -56,8 +65,9 @@ pub(super) fn read(project: &Path) -> io::Result<Declared> {
 fn parse(project: &Path, text: &str) -> io::Result<Declared> {
     let mut declared = Declared::new();
     let mut count = 0;
+    let mut effort = 0;
     for (text, number) in protocol::text::unix_lines(text).lines().zip(1..) {
-        let line = parse_line(project, text)
+        let line = parse_line(project, text, &mut effort)
             .map_err(|why| io::Error::other(format!("line {number}: {why}")))?;
         let Some(Line { command, permission }) = line else { continue };
 
@@ -72,7 +82,7 @@ fn parse(project: &Path, text: &str) -> io::Result<Declared> {
     Ok(declared)
 }
 
-fn parse_line(project: &Path, text: &str) -> Result<Option<Line>, String> {
+fn parse_line(project: &Path, text: &str, effort: &mut usize) -> Result<Option<Line>, String> {
     let text = text.trim();
     if text.is_empty() || text.starts_with('#') {
         return Ok(None);
@@ -103,7 +113,7 @@ fn parse_line(project: &Path, text: &str) -> Result<Option<Line>, String> {
             .ok_or("you have no home directory")?;
         Permission::from_option(
             option,
-            &real_path(&project.join(path)).map_err(|error| error.to_string())?,
+            &resolve(&project.join(path), effort).map_err(|error| error.to_string())?,
         )?
     } else {
         Permission::from_option(option, value)?
@@ -131,11 +141,29 @@ fn parse_value(text: &str) -> Result<&str, &'static str> {
 /// Returns a path as a permission has it. Symlinks are resolved now, because the user agrees to what
 /// they lead to now. The path may lie in directories that do not exist yet.
 pub fn real_path(path: &Path) -> io::Result<String> {
+    resolve(path, &mut 0)
+}
+
+fn resolve(path: &Path, effort: &mut usize) -> io::Result<String> {
     let path = std::path::absolute(path)?;
-    let found = path.ancestors().find_map(|start| {
-        let rest = path.strip_prefix(start).ok()?;
-        Some(run::real_path(start).ok()?.iter().chain(rest).collect::<PathBuf>())
-    });
+    if path.as_os_str().len() > PATH_BYTES_MAX {
+        return Err(io::Error::other(format!("the path is longer than {PATH_BYTES_MAX} bytes")));
+    }
+
+    let mut found = None;
+    for start in path.ancestors() {
+        let real = run::real_path_while(start, |visited| {
+            *effort += LOOKUP_EFFORT + visited.as_os_str().len();
+            *effort <= EFFORT_MAX
+        });
+        if *effort > EFFORT_MAX {
+            return Err(io::Error::other("the paths lead through too many directories"));
+        }
+        if let (Ok(real), Ok(rest)) = (real, path.strip_prefix(start)) {
+            found = Some(real.iter().chain(rest).collect::<PathBuf>());
+            break;
+        }
+    }
 
     let real = to_program(&found.ok_or(io::ErrorKind::NotFound)?).into_os_string();
     real.into_string().map_err(|_| io::Error::other("the path is not UTF-8"))
@@ -200,7 +228,7 @@ pub(crate) fn change(
 
     let old = read_text(project)?.unwrap_or(format!("{HEADER}{}", FORMAT.version));
     let mut lines = Vec::from_iter(protocol::text::unix_lines(&old).lines().map(String::from));
-    lines.retain(|text| match parse_line(project, text) {
+    lines.retain(|text| match parse_line(project, text, &mut 0) {
         Ok(Some(line)) if line.command == *command => missing.remove(&line.permission),
         _ => true,
     });
@@ -222,6 +250,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn effort_for_all_paths_is_limited() {
+        let directory = tempfile::tempdir().unwrap();
+        let project = directory.path().real().unwrap();
+        let file = |depth, lines| format!("make read {}\n", "a/".repeat(depth)).repeat(lines);
+        let error = |text: String| parse(&project, &text).unwrap_err().to_string();
+
+        assert!(parse(&project, &file(20, PERMISSIONS_MAX)).is_ok());
+        assert!(error(file(120_000, 1)).contains("longer than 4096 bytes"));
+        assert!(error(file(1000, 100)).contains("too many directories"));
+    }
+
+    #[test]
     fn lines_are_read_as_people_type_them() {
         let directory = tempfile::tempdir().unwrap();
         let project = directory.path().real().unwrap();
@@ -235,7 +275,7 @@ mod tests {
             ("make env STAGE REGION", Err("one value")),
             ("make env ASSIZE_LOGINS", Err("own variables")),
         ] {
-            match parse_line(&project, typed).transpose().unwrap() {
+            match parse_line(&project, typed, &mut 0).transpose().unwrap() {
                 Ok(line) => assert_eq!(
                     Ok(&*format_line(&project, &line.command, &line.permission).unwrap()),
                     expected

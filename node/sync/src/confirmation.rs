@@ -3,20 +3,13 @@
 use std::collections::BTreeSet;
 
 use attest::{agreement::Agreement, confirmed_sets, group::Membership, judgement::TrustState};
-use protocol::{id::NarHash, name::Name};
+use protocol::id::NarHash;
 use trust::group::{
     Chain, PackageSet,
     sets::{ConfirmedSets, Listing, Witnesses},
 };
 
-use crate::{GroupClient, GroupFiles, MissingApprovals, Result};
-
-/// A due set that users do not take yet.
-pub struct HeldSet {
-    pub set: PackageSet,
-    /// The agreed members that have not acknowledged the set.
-    pub missing: Vec<Name>,
-}
+use crate::{GroupClient, GroupFiles, HeldSet, MissingApprovals, Result};
 
 /// The statements that the group's earlier users wait for.
 pub struct Outstanding {

@@ -10,7 +10,7 @@ use trust::results::{self, DISPUTED_MAX, Report};
 
 use crate::{GroupClient, Result, checkpoints::Gaps};
 
-/// Maximum number of remembered disputes. With so many, no signed result is relied on.
+/// Maximum number of remembered disputes. At this number, the client uses no signed result.
 pub(crate) const REMEMBERED_MAX: usize = 4 * DISPUTED_MAX;
 
 const RECORD: &str = "actions";

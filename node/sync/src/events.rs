@@ -4,7 +4,7 @@ use futures::future::LocalBoxFuture;
 use mirror::{Address, Fault};
 use net::driver::NodeEvent;
 use protocol::{key::AttesterKey, name::Name};
-use trust::group::Document;
+use trust::group::{Document, PackageSet};
 
 use crate::Standing;
 
@@ -36,7 +36,7 @@ pub enum Event<'e> {
     /// These peers are not connected. Each has its id, and its owner's name if that is known.
     PeersDown(&'e [String]),
     NoNodeAnswers,
-    HeldSet(&'e crate::HeldSet),
+    HeldSet(&'e HeldSet),
     /// The first fault of a mirror in one refresh.
     Mirror(&'e Fault),
     WaitingForMirror(&'e Address),
@@ -73,4 +73,11 @@ impl Observer for Muted {
     fn cancellation(&self) -> LocalBoxFuture<'_, Cancellation> {
         self.0.cancellation()
     }
+}
+
+/// A due set that users do not take yet.
+pub struct HeldSet {
+    pub set: PackageSet,
+    /// The agreed members that have not acknowledged the set.
+    pub missing: Vec<Name>,
 }

@@ -39,10 +39,10 @@ mod voters;
 pub use self::{
     agreement::{MissingApprovals, OpenChange},
     client::{Author, GroupClient, Settings, Terms},
-    confirmation::{HeldSet, Outstanding},
+    confirmation::Outstanding,
     downloads::Connection,
     error::{Error, Result},
-    events::{Cancellation, Event, Observer},
+    events::{Cancellation, Event, HeldSet, Observer},
     files::GroupFiles,
     pages::PageStore,
     peers::{NodeGuard, Peers},

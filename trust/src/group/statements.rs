@@ -16,6 +16,9 @@ const ID_CHARS: usize = 16;
 /// The name of the releases that sign an index (SPEC §25.5).
 pub const CHECKPOINT: &str = "assize-feed-index";
 
+/// The name of the releases that sign a report (SPEC §26.3).
+pub(crate) const REPORT: &str = "assize-results";
+
 /// Returns `true` if a release with this name would be another kind of statement, in any group.
 pub fn is_reserved(name: &Name) -> bool {
     let is_base32 = |byte: u8| matches!(byte, b'a'..=b'z' | b'2'..=b'7');
@@ -24,7 +27,7 @@ pub fn is_reserved(name: &Name) -> bool {
             && id.len() == ID_CHARS
             && id.bytes().all(is_base32)
     });
-    is_about_group || [CHECKPOINT, crate::results::STATEMENT].contains(&name.as_str())
+    is_about_group || [CHECKPOINT, REPORT].contains(&name.as_str())
 }
 
 impl Document {

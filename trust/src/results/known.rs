@@ -1,6 +1,6 @@
 //! The statements of a feed that a client remembers beside its last tail (SPEC §26.4).
 //!
-//! A tail cannot be checked against the entries before it, so whoever holds a key can sign one that
+//! A tail cannot be checked against the entries before it, so the holder of a key can sign one that
 //! leaves out the key's past. Only the client's own memory prevents that.
 
 use std::collections::BTreeMap;

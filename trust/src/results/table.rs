@@ -15,6 +15,9 @@ pub const DEPTH_MAX: usize = 8;
 /// Maximum size of the pages that one reader of a whole table loads, in bytes.
 const TABLE_BYTES_MAX: u64 = 256 << 20;
 
+/// Maximum size of the items in one page, in bytes. The rest of the page is its archive's frame.
+const ITEMS_BYTES_MAX: u64 = page::BYTES_MAX - 1024;
+
 /// The usual number of pages to which one page leads.
 const BRANCHES: usize = 64;
 
@@ -259,7 +262,7 @@ impl Writer<'_> {
 
     /// Cuts items into pages. The names decide where a page begins, so that a new name in the next
     /// set's catalogue leaves the other pages as they are.
-    fn write<T>(
+    fn write<T: Serialize>(
         &mut self,
         items: BTreeMap<String, T>,
         usual_len: usize,
@@ -272,16 +275,21 @@ impl Writer<'_> {
         };
 
         let mut chunks: Vec<BTreeMap<String, T>> = Vec::new();
+        let mut last_bytes = 0;
         for (name, item) in items {
-            match chunks.last_mut() {
-                Some(last)
-                    if fits
-                        || last.len() < 2
-                        || last.len() < 4 * usual_len && !begins_page(&name) =>
-                {
-                    last.insert(name, item);
-                }
-                _ => chunks.push([(name, item)].into()),
+            let bytes = serde_json::to_vec(&(&name, &item)).map_or(0, |text| text.len() as u64);
+            let has_room = |len| {
+                let is_usual = fits || len < 4 * usual_len && !begins_page(&name);
+                // With fewer than two items in a page, the tree would not get narrower.
+                len < 2 || is_usual && last_bytes + bytes <= ITEMS_BYTES_MAX
+            };
+
+            if let Some(last) = chunks.last_mut().filter(|last| has_room(last.len())) {
+                last.insert(name, item);
+                last_bytes += bytes;
+            } else {
+                chunks.push([(name, item)].into());
+                last_bytes = bytes;
             }
         }
 

@@ -63,7 +63,8 @@ pub(super) fn add_removed_dissents(claims: &Claims, sides: &mut Vec<Side>) {
 pub(super) fn with_removed_failures(claims: &Claims) -> Vec<ExcludedClaim> {
     let mut excluded = claims.excluded.clone();
     for claim in claims.agreed.iter().flat_map(|agreed| &agreed.excluded) {
-        if matches!(claim.reason, ExclusionReason::Failed { .. }) && !excluded.contains(claim) {
+        let is_listed = claims.excluded.iter().any(|listed| listed.key == claim.key);
+        if matches!(claim.reason, ExclusionReason::Failed { .. }) && !is_listed {
             excluded.push(claim.clone());
         }
     }

@@ -42,7 +42,7 @@ impl Show {
         finding.lines().iter().try_for_each(Line::print_data)?;
         if !dispute.severities.is_empty() {
             let hint = "run `assize audit diff` to compare the outputs, or `assize audit reproduce` to find out who is right";
-            output::print_error(&output::hint(&context.hints.complete(hint)));
+            output::print_error(&output::hint(&context.kept.add_to(&context.hints.complete(hint))));
         }
         Ok(())
     }

@@ -18,7 +18,10 @@ use report::{exit::CliError, findings::Finding};
 use store::Store;
 use trust::audit::{Dispute, Severity};
 
-use crate::{args::ProjectArgs, context::Context};
+use crate::{
+    args::{CommitArgs, ProjectArgs},
+    context::Context,
+};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct TargetArgs {
@@ -28,6 +31,8 @@ pub(super) struct TargetArgs {
     target: String,
     #[command(flatten)]
     project: ProjectArgs,
+    #[command(flatten)]
+    commit: CommitArgs,
 }
 
 pub(super) struct Target {

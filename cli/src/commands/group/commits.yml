@@ -22,22 +22,23 @@ defaults:
 jobs:
   build:@condition@
     runs-on: ubuntu-24.04
-    # Only one job at a time may extend the feed.
-    concurrency: builder
+    # Only one job at a time may extend the feed. Without the queue, a push would cancel a waiting job.
+    concurrency: { group: builder, queue: max }
     permissions:
       contents: write # for the branch `mirror`
+      pages: write # to request the build of its pages
     steps:
       # This comes before the checkout, so that nothing in a commit runs outside the sandbox.
       - name: Install Assize
         run: @install@
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
-        with: { path: source, submodules: recursive, persist-credentials: false }
+        with: { path: source, submodules: recursive, lfs: true, persist-credentials: false }
       - name: Build
         working-directory: source
         env: { ASSIZE_LOGINS: '${{ secrets.ASSIZE_LOGINS }}' }
         run: |
           assize join "$LINK" --yes
-          assize build "$PACKAGE" --share --no-substitute
+          assize build "$PACKAGE" --share
           if [ "$GITHUB_REF_TYPE" = tag ]; then
             assize publish "$PACKAGE" --version "${GITHUB_REF_NAME#v}" --hidden
           fi
@@ -51,10 +52,13 @@ jobs:
           ASSIZE_LOGINS: ${{ secrets.ASSIZE_LOGINS }}
           READERS: ${{ github.event.repository.visibility == 'public' && 'public' || 'private' }}
         run: |
-          printenv KEY | assize push . --key-file - --archives @archives@ --sources="$READERS" --split
-          git add .
-          git -c user.name=builder -c user.email=builder@example.org commit --allow-empty -qm votes
-          git push -q || { sleep 10; git push -q; } || { sleep 60; git push -q; }
+          sign() { printenv KEY | assize push . --key-file - --archives @archives@ --sources="$READERS" --split; }
+@publish@
+      # GitHub does not promise to build pages after a push with the job's token.
+      - run: gh api --method POST "repos/$GITHUB_REPOSITORY/pages/builds"
+        if: github.event.repository.has_pages
+        continue-on-error: true
+        env: { GH_TOKEN: '${{ github.token }}' }
   # This job has no key and builds nothing, so it gets only bytes on which the members agree.
   release:
     needs: build
@@ -66,7 +70,7 @@ jobs:
       - name: Install Assize
         run: @install@
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
-        with: { path: source, submodules: recursive, persist-credentials: false }
+        with: { path: source, submodules: recursive, lfs: true, persist-credentials: false }
       - name: Wait for the members
         working-directory: source
         env: { ASSIZE_LOGINS: '${{ secrets.ASSIZE_LOGINS }}' }
@@ -74,7 +78,9 @@ jobs:
           assize join "$LINK" --yes
           assize fetch "$PACKAGE" --wait 18000 -o ../dist
       - name: Release
-        env: { GH_TOKEN: '${{ github.token }}' }
+        env: { GH_TOKEN: '${{ github.token }}', GH_REPO: '${{ github.repository }}' }
         run: |
           tar -czf dist.tar.gz dist
-          gh release create "$GITHUB_REF_NAME" dist.tar.gz --repo "$GITHUB_REPOSITORY" --generate-notes
+          # A tag that was made on GitHub's page already has its release.
+          gh release view "$GITHUB_REF_NAME" >/dev/null || gh release create "$GITHUB_REF_NAME" --generate-notes
+          gh release upload "$GITHUB_REF_NAME" dist.tar.gz --clobber

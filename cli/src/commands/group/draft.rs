@@ -83,7 +83,7 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "DIR")]
     pub(super) packages: Option<PathBuf>,
 
-    /// Let the members build only these packages, or `.` for all [default: unchanged, or all]
+    /// Let the members build only these packages, `.` for all, or `none` [default: unchanged, or all]
     #[arg(long, value_name = "ATTR", num_args = 1..)]
     pub(super) only: Vec<String>,
 

@@ -201,7 +201,7 @@ impl Start {
 
         if draft.only.is_empty() && draft.packages.is_none() {
             let names = ask(
-                "Packages to build, such as `jq xz` (empty for all, which takes hours):",
+                "Packages to build, such as `jq xz` or `none` (empty for all, which takes hours):",
                 String::from_str,
             )?;
             draft.only = names

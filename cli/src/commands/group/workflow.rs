@@ -27,6 +27,21 @@ const COMPILERS: &str = r#"
           rm -rf ~/rustc-wasm
           exit "${failed-0}""#;
 
+/// The end of the step that signs. A rebase keeps the job's signatures, which must not be made twice.
+const PUBLISH: &str = r#"          git config user.name builder && git config user.email builder@example.org
+          for pause in 1 10 60; do
+            sign
+            git add . && git commit --allow-empty -qm votes
+            git push -q && exit
+            sleep "$pause"
+            # The branch may have moved, for example for a new version of the group. If another
+            # job has extended the feed, this one must fail.
+            git fetch -q origin mirror || continue
+            for home in feeds/*.home; do git diff --quiet HEAD...FETCH_HEAD -- "${home%.home}" || exit; done
+            git rebase -q --strategy-option=ours FETCH_HEAD
+          done
+          exit 1"#;
+
 /// Print a workflow that makes a GitHub repository a builder
 ///
 /// The repository needs the branch `mirror` and the secret ASSIZE_KEY, both from `assize push
@@ -47,9 +62,10 @@ pub(crate) struct Workflow {
     #[arg(long, value_name = "COMMAND")]
     install: Option<String>,
 
-    /// Archives to push; at least one member must push the outputs
-    #[arg(long, value_enum, value_name = "KIND", default_value_t = Archives::Outputs)]
-    archives: Archives,
+    /// Archives to push; at least one member must push the outputs [default: outputs, or all with
+    /// `--commits`]
+    #[arg(long, value_enum, value_name = "KIND")]
+    archives: Option<Archives>,
 
     /// Make the compilers for Rust and Go if no mirror has them; needs a fork of Assize
     #[arg(long)]
@@ -66,7 +82,7 @@ impl Workflow {
             member: Some(member),
             commits: None,
             install: Some(install),
-            archives: Archives::Outputs,
+            archives: None,
             compilers: false,
             is_standalone: true,
         }
@@ -82,7 +98,10 @@ impl Workflow {
             None => JobIdentity::from_variables(),
         };
 
-        let archives = self.archives.to_possible_value().expect("clap skips no variant");
+        // The job for the next commit downloads the steps that this one has built.
+        let usual = if self.commits.is_some() { Archives::All } else { Archives::Outputs };
+        let archives =
+            self.archives.unwrap_or(usual).to_possible_value().expect("clap skips no variant");
         let sparse = if self.is_standalone { "\n          sparse-checkout: .github" } else { "" };
         let (template, install) = if self.commits.is_some() {
             (include_str!("commits.yml"), installer(self.install)?)
@@ -94,6 +113,7 @@ impl Workflow {
             ("@condition@", condition),
             ("@compilers@", if self.compilers { COMPILERS } else { "" }),
             ("@sparse@", sparse),
+            ("@publish@", PUBLISH),
             ("@archives@", archives.get_name()),
             // A JSON string is valid YAML.
             ("@member@", &json!(member).to_string()),

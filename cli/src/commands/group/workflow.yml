@@ -56,10 +56,8 @@ jobs:
           KEY: ${{ secrets.ASSIZE_KEY }}
           ASSIZE_LOGINS: ${{ secrets.ASSIZE_LOGINS }}
         run: |
-          printenv KEY | assize push . --key-file - --archives @archives@ --split
-          git add .
-          git -c user.name=builder -c user.email=builder@example.org commit --allow-empty -qm votes
-          git push -q || { sleep 10; git push -q; } || { sleep 60; git push -q; }
+          sign() { printenv KEY | assize push . --key-file - --archives @archives@ --split; }
+@publish@
       # GitHub does not promise to build pages after a push with the job's token.
       - run: gh api --method POST "repos/$GITHUB_REPOSITORY/pages/builds"
         if: ${{ always() && steps.push.outcome == 'success' && github.event.repository.has_pages }}

@@ -61,7 +61,9 @@ fn texts(
         output::plain(&String::from_iter(line.parts.into_iter().map(|(_, text)| text)))
     };
     let removal = match call.machine.group()? {
-        Some(_) => "an admin removes a member with `assize group change --remove NAME`",
+        Some(_) => {
+            "an admin removes a member with `assize group change --remove NAME`; a job cannot retract, so add `--member NAME=KEY` with its new key"
+        }
         None => "`assize trust remove NAME` removes a builder",
     };
     let with_remedy = |finding: &Finding| {

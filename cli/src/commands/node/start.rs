@@ -41,17 +41,7 @@ impl Run {
         let log = self.log.clone().unwrap_or_else(|| context.machine.home().join("node.log"));
         context.machine.create_home()?;
         let mut roles = node::daemon::Roles::read(&call)?;
-        // A background process cannot prompt for a passphrase.
-        if self.watch
-            && !crate::passphrase::has_passphrase_file()
-            && !context.machine.key()?.is_available()
-        {
-            return Err(CliError::new(
-                Code::Key,
-                "the node cannot sign, because the key is locked",
-            )
-            .hint(UNLOCK_HINT));
-        }
+        self.check_duties(context)?;
         let is_first = !context.machine.keys().has_node();
         // The log file also receives anything that the process prints before it opens the log, or
         // when it crashes.
@@ -100,6 +90,27 @@ impl Run {
             log.display()
         ));
         Ok(ExitCode::SUCCESS)
+    }
+
+    /// Names the duties that end with this start, and fails if the node could not fulfil the others.
+    fn check_duties(&self, context: &Context) -> Result<(), CliError> {
+        let duties = self.duties(context)?;
+        for warning in super::ended_duties(context, &duties) {
+            context.tell(&output::plain(&format!("warning: {warning}")));
+        }
+
+        // A background process cannot prompt for a passphrase.
+        if duties.watch
+            && !crate::passphrase::has_passphrase_file()
+            && !context.machine.key()?.is_available()
+        {
+            return Err(CliError::new(
+                Code::Key,
+                "the node cannot sign, because the key is locked",
+            )
+            .hint(UNLOCK_HINT));
+        }
+        Ok(())
     }
 
     /// Returns the command that runs a node with these options.

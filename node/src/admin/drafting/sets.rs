@@ -10,8 +10,9 @@ use tracing::debug;
 use trust::group::{GroupError, PackageSet, Terms};
 
 use super::{Changes, own_version};
+use crate::member::cataloguing;
 use crate::{
-    admin::{Admin, catalogue},
+    admin::Admin,
     machine::{Allowed, PackageOrigin, Project, Result, release::publishing::add_tree},
     release::{self, PROJECT},
 };
@@ -36,7 +37,7 @@ impl Admin {
             *set = match set.catalogue() {
                 None if has_results => {
                     let tree = self.call.tree_from_peers(set.archive())?;
-                    set.with_catalogue(catalogue::make(&self.call, &tree, &set.attributes)?)
+                    set.with_catalogue(cataloguing::make(&self.call, &tree, &set.attributes)?)
                 }
                 Some(_) if !has_results => self.call.with_list(set)?,
                 _ => continue,
@@ -69,6 +70,11 @@ impl Admin {
         let attributes = match (&changes.only[..], terms.packages.last()) {
             ([], Some(last)) => self.kept_attributes(last, &tree)?,
             ([all], _) if all == "." => self.attributes(&tree, &[])?,
+            // A set may have a package with that name.
+            ([none], _) if none == "none" => match self.attributes(&tree, &changes.only) {
+                Err(error) if error.is_missing() => Vec::new(),
+                found => found?,
+            },
             (only, _) => self.attributes(&tree, only)?,
         };
 

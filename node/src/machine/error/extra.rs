@@ -10,6 +10,12 @@ use protocol::plain::escape_line;
 pub enum ExtraError {
     #[error("there is no package `{}`", escape_line(.name))]
     NoPackage { name: String, instead: Instead },
+    #[error("`{}` is a pointer of Git LFS, so the result would lack that file's content", escape_line(&.0.to_string_lossy()))]
+    SharesPointer(std::path::PathBuf),
+    #[error("the name, version and description of `{}` exceed the limit of 1 MiB", escape_line(.0))]
+    LargeOffer(String),
+    #[error("the group already has a member `{name}`, with another key")]
+    MemberExists { name: protocol::name::Name, key: protocol::key::AttesterKey },
     #[error("this command changes a project, and the current directory has none")]
     NoProject,
     #[error("the build has no step `{}`", escape_line(.name))]

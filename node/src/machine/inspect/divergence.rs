@@ -15,6 +15,7 @@ use protocol::{
     action::Action,
     derivation::{Input, Kind, Recipe},
     id::{ActionId, DerivationId, NarHash},
+    message::KnownAction,
     name::Name,
     sri::Sri,
 };
@@ -222,20 +223,25 @@ impl Comparer<'_> {
         }
     }
 
+    fn ask_for(&self, id: ActionId) -> Result<Option<KnownAction>> {
+        if let Some(node) = self.node
+            && let Some(known) = self.call.block_on(node.lookup(id))??
+        {
+            return Ok(Some(*known));
+        }
+        let mirrors = self.call.mirrors().filter(|_| !self.call.is_offline());
+        Ok(mirrors.and_then(|mirrors| mirrors.action(&id)))
+    }
+
     fn recorded_definition<'p>(&self, id: ActionId) -> Result<Option<Definition<'p>>> {
-        // Only a peer knows the sizes of the inputs that are not here.
-        let (action, sizes) = match (self.store.action(&id)?, self.node) {
-            (Some(action), node)
-                if node.is_none() || action.inputs().all(|nar| self.store.contains(nar)) =>
-            {
-                (action, Vec::new())
-            }
-            (stored, Some(node)) => match (self.call.block_on(node.lookup(id))??, stored) {
-                (Some(known), _) => (known.action, known.sizes),
-                (None, Some(action)) => (action, Vec::new()),
-                (None, None) => return Ok(None),
-            },
-            (_, None) => return Ok(None),
+        // Only a peer or a mirror knows the sizes of the inputs that are not here.
+        let stored = self.store.action(&id)?;
+        let is_whole =
+            stored.iter().any(|action| action.inputs().all(|nar| self.store.contains(nar)));
+        let (action, sizes) = match (if is_whole { None } else { self.ask_for(id)? }, stored) {
+            (Some(known), _) => (known.action, known.sizes),
+            (None, Some(action)) => (action, Vec::new()),
+            (None, None) => return Ok(None),
         };
         let build = match action {
             Action::Build(build) => build,

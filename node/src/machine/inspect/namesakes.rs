@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     pin::pin,
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use attest::judgement::TrustState;
@@ -35,6 +35,7 @@ const STATEMENTS_MAX: u64 = 4096;
 
 /// Number of attested actions whose names are requested from peers, beginning with the latest.
 const LOOKUPS_MAX: usize = 256;
+const MIRROR_LOOKUPS_MAX: usize = 32;
 const CONCURRENT_LOOKUPS_MAX: usize = 8;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -110,22 +111,53 @@ impl Search<'_> {
         package: &JudgedPackage,
         voters: &BTreeSet<&Name>,
     ) -> Result<Option<Namesake>> {
-        let (Some(node), Some(root)) = (self.node, package.root()) else { return Ok(None) };
+        let Some(root) = package.root() else { return Ok(None) };
         let Attested { mut actions, producers } = self.attested(voters)?;
         let own = BTreeSet::from_iter(package.steps.iter().map(|step| step.action));
         actions.retain(|(action, _)| !own.contains(action));
         actions.truncate(LOOKUPS_MAX);
+
+        let mut found = self.first_at_mirrors(&actions, &root.name);
+        if let (None, Some(node)) = (&found, self.node) {
+            found = self.first_at_nodes(node, actions, &root.name)?;
+        }
+        let Some((action, builder)) = found else { return Ok(None) };
+        self.explain(package, Build::Action(action), action, Maker::Builder { builder }, producers)
+    }
+
+    /// A commit's last step is among its builder's latest actions, so few requests are enough.
+    fn first_at_mirrors(
+        &self,
+        actions: &[(ActionId, Name)],
+        wanted: &Name,
+    ) -> Option<(ActionId, Name)> {
+        let mirrors = self.call.mirrors().filter(|_| !self.call.is_offline())?;
+        let begun = Instant::now();
+        let latest = actions.iter().take(MIRROR_LOOKUPS_MAX);
+        latest
+            .take_while(|_| begun.elapsed() < LOOKUP_TIMEOUT)
+            .find(|(action, _)| {
+                mirrors.action(action).is_some_and(|known| known.name.as_ref() == Some(wanted))
+            })
+            .cloned()
+    }
+
+    fn first_at_nodes(
+        &self,
+        node: &NodeClient,
+        actions: Vec<(ActionId, Name)>,
+        wanted: &Name,
+    ) -> Result<Option<(ActionId, Name)>> {
         let name_of = async |(action, builder): (ActionId, Name)| {
             let name = node.lookup(action).await.ok().flatten().and_then(|known| known.name);
-            (name.as_ref() == Some(&root.name)).then_some((action, builder))
+            (name.as_ref() == Some(wanted)).then_some((action, builder))
         };
         let first = async {
             let all = stream::iter(actions).map(name_of).buffered(CONCURRENT_LOOKUPS_MAX);
             let mut found = pin!(all.filter_map(std::future::ready));
             tokio::time::timeout(LOOKUP_TIMEOUT, found.next()).await.ok().flatten()
         };
-        let Some((action, builder)) = self.call.block_on(first)? else { return Ok(None) };
-        self.explain(package, Build::Action(action), action, Maker::Builder { builder }, producers)
+        self.call.block_on(first)
     }
 
     fn attested(&self, except: &BTreeSet<&Name>) -> Result<Attested> {

@@ -55,6 +55,9 @@ pub fn find(call: &Call, store: &Arc<Store>, project: &Project, text: &str) -> R
     if text.starts_with("nar:") {
         return finder.output(&Wanted::Output(complete_hash(store, text)?), text);
     }
+    if call.request.commit.is_some() {
+        return finder.attribute(project, text);
+    }
     if let Some(pinned) = pinning::pinned(&call.machine, project, text)? {
         return finder.program(text, Place::Pinned(pinned));
     }

@@ -3,7 +3,10 @@
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
-use protocol::{id::bare, output::Output};
+use protocol::{
+    id::{NarHash, bare},
+    output::Output,
+};
 use store::{
     LookupError, Store,
     retention::{RetentionMarks, Role},
@@ -14,7 +17,7 @@ use trust::group::Document;
 
 use super::{Scanner, live_sets};
 use crate::machine::{Call, Result};
-use crate::member::upkeep::{Age, Set, Stored};
+use crate::member::upkeep::{Age, Keeper, Set, Stored};
 
 /// The list of the sets and the sources that a seed node keeps for projects that have locked an old
 /// set.
@@ -24,6 +27,7 @@ const ALL_SOURCES: &str = "sources";
 pub(crate) fn stored(store: &Store, group: &Document) -> Result<Vec<Stored>, LookupError> {
     let marks = RetentionMarks::new(store.home());
     let roles = marks.roles()?;
+    let repeated = marks.repeated()?;
 
     // The archives of the live sets stay even while a dissent or a failed evaluation hides them
     // from the inventory.
@@ -39,12 +43,24 @@ pub(crate) fn stored(store: &Store, group: &Document) -> Result<Vec<Stored>, Loo
     for archive in archives {
         let nar = archive.hash;
         // A lying quorum could name the hash of a private archive, to have it evicted.
-        let is_evictable =
-            roles.contains_key(&nar) && !fixed.contains(&nar) && store.is_shared_nar(&nar);
-        let role = if is_evictable { Some(roles[&nar]) } else { None };
-        stored.push(Stored { archive: Output { nar, size: archive.size }, role });
+        let keeper = match (roles.get(&nar), repeated.get(&nar)) {
+            _ if fixed.contains(&nar) || !store.is_shared_nar(&nar) => Keeper::Owner,
+            (Some(role), _) => Keeper::Group(*role),
+            (None, Some(used)) if !is_from_own_project(store, &nar)? => Keeper::Rebuilder(*used),
+            (None, _) => Keeper::Owner,
+        };
+        stored.push(Stored { archive: Output { nar, size: archive.size }, keeper });
     }
     Ok(stored)
+}
+
+fn is_from_own_project(store: &Store, nar: &NarHash) -> Result<bool, LookupError> {
+    for action in store.producers(nar)? {
+        if store.realisation(&action)?.is_some_and(|built| built.derivation.is_some()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Marks the archives of one old set that this store has never scanned, as after an upgrade from a

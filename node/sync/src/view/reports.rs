@@ -109,7 +109,7 @@ impl GroupClient {
 
         let mut signers = Vec::from_iter(signatures.iter().map(|signature| signature.key));
         signers.extend(stored.iter().map(|signed| signed.statement().attester));
-        // The unknown end of a retired key's feed may have a dissent, whoever has signed since.
+        // The unknown end of a retired key's feed may have a dissent, despite its successor's reports.
         signatures.retain(|signature| {
             signature.page.is_none() || !is_replaced(&trust, signature.key, &signers)
         });

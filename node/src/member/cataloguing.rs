@@ -16,11 +16,16 @@ use trust::{
 
 use crate::machine::{
     Call, Entry, Error, PackageOrigin, Result,
+    error::extra::ExtraError,
     results::catalogues::{Offers, TOP_LEVEL, built, permissions},
 };
 
 /// Maximum length of the other texts about a package, in characters.
 const ABOUT_CHARS_MAX: usize = 1024;
+
+/// Maximum size of one entry, in bytes. A page has room for at least two.
+const ENTRY_BYTES_MAX: u64 = 1 << 20;
+const _: () = assert!(2 * ENTRY_BYTES_MAX < trust::results::page::BYTES_MAX);
 
 /// The usual number of names in one page.
 const PAGE_ENTRIES: usize = 128;
@@ -32,9 +37,16 @@ const NESTING_MAX: usize = 4;
 const DESCRIPTION_CHARS_MAX: usize = 256;
 
 /// Stores and shares the catalogue of a set whose members build `attributes`.
-pub(super) fn make(call: &Call, tree: &Tree, attributes: &[String]) -> Result<Catalogue> {
+pub(crate) fn make(call: &Call, tree: &Tree, attributes: &[String]) -> Result<Catalogue> {
     let offers = evaluate_offers(call, tree, attributes)?;
     let count = built(&offers).count() as u64;
+    for (name, offer) in &offers {
+        if json!([name, offer]).to_string().len() as u64 > ENTRY_BYTES_MAX {
+            return Err(
+                ExtraError::LargeOffer(name.chars().take(DESCRIPTION_CHARS_MAX).collect()).into()
+            );
+        }
+    }
     let entries = offers.into_iter().map(|(name, offer)| (name, Some(json!(offer))));
 
     let page_store = call.offline().client()?.pages(&call.machine.store()?);
