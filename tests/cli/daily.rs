@@ -176,7 +176,9 @@ fn report_contains_verifiable_evidence() {
         |line: &str| sandbox.ok(format!("--home kept/dave {line} --file kept/project").split(' '));
     as_dave("build --offline --no-substitute squares");
     assert!(as_dave("audit diff --offline squares").contains("carol"));
-    assert!(as_dave("audit show squares").starts_with("differs only in statements that do not"));
+    // Carol's equivocation has voided her vote, but must not erase her lie.
+    let shown = as_dave("audit show squares");
+    assert!(shown.lines().next().is_some_and(|summary| summary.contains("carol")), "{shown}");
     assert!(as_dave("audit reproduce --offline squares").contains("! carol: not counted"));
 }
 

@@ -290,6 +290,8 @@ fn node_notifies_supervisor_and_serves_metrics() {
     // The systemd units use only commands and flags that exist.
     let read = |path| std::fs::read_to_string(repository().join(path)).expect("the unit");
     let units = read("docs/assize.service") + &read("docs/assize@.service");
+    // systemd also runs `ExecStop` once the node has ended, and restarts the node if that fails.
+    assert!(!units.contains("\nExecStop") && units.matches("\nRestart=on-failure\n").count() == 2);
     for line in units.lines().filter(|line| line.starts_with("Exec")) {
         let words =
             line.split_once("/assize ").expect("our program").1.split(' ').chain(["--help"]);

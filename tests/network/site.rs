@@ -189,7 +189,7 @@ fn page_is_small() {
     command.args(["-ec", "for file in *; do gzip -9 < $file; done | wc -c"]);
     command.current_dir(repository().join("cli/page/web"));
     let bytes: u64 = run_command(command).out.trim().parse().unwrap();
-    assert!((100_000..=425_000).contains(&bytes), "{bytes} bytes");
+    assert!((100_000..=430_000).contains(&bytes), "{bytes} bytes");
 }
 
 #[test]

@@ -177,10 +177,16 @@ fn committed_text_is_from_source_only_if_the_build_does_without_it() {
 }
 
 #[test]
-fn attributes_in_any_directory_of_a_commit_are_named() {
+fn pointer_in_any_directory_of_a_commit_is_named() {
     let sandbox = Sandbox::warm(ASSIZE);
-    build_modules(&sandbox).write("data/.gitattributes", "*.txt text eol=crlf").script(COMMIT);
-    assert!(sandbox.run(["verify", "pkg/a.wasm", ".#HEAD"]).err.contains("`eol=crlf`"));
+    build_modules(&sandbox)
+        .write("data/.gitattributes", "*.txt filter=lfs")
+        .write(
+            "data/big.txt",
+            format!("version https://git-lfs.example/v1\noid sha256:{:064}\n", 0),
+        )
+        .script(COMMIT);
+    assert!(sandbox.run(["verify", "pkg/a.wasm", ".#HEAD"]).err.contains("`data/big.txt`"));
 }
 
 #[test]

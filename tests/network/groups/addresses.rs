@@ -101,7 +101,7 @@ fn installer_may_contain_markers_of_the_workflow() {
 fn search_can_list_only_what_the_group_builds() {
     let club = club();
     club.exits(4, "dave search --group").has("assize join");
-    club.found().ok("change --only app; push alice; join dave");
+    club.found().ok("change --only app; push alice bob; join dave");
     club.ok("dave search").has("(you build it)");
     assert_eq!(club.ok("dave -q search --group").text, "app 1.0  (group builds it) exits\n");
     club.exits(4, "dave search --group b").has("leave out `--group`");

@@ -74,7 +74,7 @@ fn assert_earlier_version(club: &Club) {
 fn version_that_waits_for_votes_is_the_earlier_one_everywhere() {
     let club = club();
     club.ok(
-        "release 2.0.0; change --packages set --delay 1s; alice group build; push alice; sleep 1",
+        "release 2.0.0; change --packages set --delay 1s; alice group build; push alice bob; sleep 1",
     );
     assert_earlier_version(&club);
     club.exits(10, "dave fetch app");
@@ -126,7 +126,9 @@ fn everyday_commands_need_no_set_and_no_old_votes() {
     club.ok("carol group build app; push carol; join erin; erin group show; erin info app");
     club.exits(4, "erin install apq").has("`app`");
     club.ok("erin fetch app --wait 5; erin install app");
-    club.ok("release 2.0.0; change --packages set --delay 1s; push alice; sleep 1; erin outdated");
+    club.ok(
+        "release 2.0.0; change --packages set --delay 1s; push alice bob; sleep 1; erin outdated",
+    );
     club.ok("ASSIZE_LOG=node=debug erin outdated").has("signed results do not suffice");
     club.ok("erin why app --offline").has("accepted");
 

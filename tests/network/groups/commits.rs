@@ -15,12 +15,14 @@ local copy(name, inputs, from, to) = assize.derivation({
   steps: [{ run: '/in/files', args: ['files', 'copy', from, to] }],
 });
 {
+  noise:: copy('noise', { src: assize.source('.') }, '/in/src/noise', '/out/it'),
   part:: copy('part', { program: assize.source('app.wasm') }, '/in/program', '/out/it'),
   app: copy('app', { src: assize.source('.'), part: $.part }, '/in/part/it', '/out/bin/app.wasm'),
 }";
 
-const COMMIT: &str = "git add -A; git -c user.name=a -c user.email=a@example.org commit -qm next";
-const PUSH: &str = "push $DEST/ci --key-file $TOP/ci.key";
+pub(super) const COMMIT: &str =
+    "git add -A; git -c user.name=a -c user.email=a@example.org commit -qm next";
+pub(super) const PUSH: &str = "push $DEST/ci --key-file $TOP/ci.key";
 const LOGIN: &str = r#"if ($http_authorization != "Bearer word") { return 401; }"#;
 
 fn with_repository(directives: &str) -> Club {
@@ -33,19 +35,19 @@ fn with_repository(directives: &str) -> Club {
 /// Two of Alice, Bob and a job must agree. The job has built the first commit.
 fn found(club: &Club) {
     club.ok(&format!(
-        "change club --as alice --member bob=$(bob key show) ci=$(alice {PUSH} --new) --packages set --only a --mirror $URL/{{alice,ci}}
+        "change club --as alice --member bob=$(bob key show) ci=$(alice {PUSH} --new) --packages set --only none --mirror $URL/{{alice,ci}}
         alice --json push $DEST/alice | field link >link; join job1; join job2; join bob; join dave
         job1 build -f app --share"
     ));
 }
 
-fn team() -> Club {
+pub(super) fn team() -> Club {
     let club = with_repository("");
     found(&club);
     club
 }
 
-fn confirm(club: &Club) {
+pub(super) fn confirm(club: &Club) {
     club.ok(&format!("job1 {PUSH} --sources=public; alice watch --once; push alice"));
 }
 
@@ -66,7 +68,7 @@ fn guide_leads_from_a_commit_to_a_release() {
         let line = command
             .line
             .replace("https://team.example.org/", "$URL/ci")
-            .replace("--only jq", "--packages ../set --only a");
+            .replace("--only none", "--packages ../set --only none");
         let said = club.exits(
             command.code,
             &format!(
@@ -85,7 +87,7 @@ fn workflow_builds_a_tag_and_its_release_waits_for_a_member() {
     let workflow = club.ok("alice -q group workflow --as ci --commits app --install true | tee own.yml; check_workflows own.yml");
     workflow.lacks("pull_request").lacks("workflow_run");
     assert_eq!(workflow.text.matches("secrets.ASSIZE_KEY").count(), 1);
-    let [_, build, sign, _, wait, _] = &steps(&workflow.text)[..] else {
+    let [_, build, sign, _, wait, release] = &steps(&workflow.text)[..] else {
         panic!("{}", workflow.text)
     };
 
@@ -93,10 +95,126 @@ fn workflow_builds_a_tag_and_its_release_waits_for_a_member() {
     let start = "export LINK=$(cat link) PACKAGE=app GITHUB_REF_TYPE=tag GITHUB_REF_NAME=v2.0 READERS=public; cd app";
     club.ok(&format!("{start}; export ASSIZE_HOME=$TOP/job3\n{build}cd ../mirror; export KEY=$(cat ../ci.key)\n{sign}"));
 
+    // GitHub's page may have made the release together with its tag.
+    for (exists, calls) in [("true", "view upload"), ("false", "view create upload")] {
+        let gh = format!("gh() {{ echo $2 >>calls; [ $2 != view ] || {exists}; }}");
+        club.ok(&format!("{gh}; mkdir -p page/dist; cd page; : >calls\n{release}[ \"$(xargs <calls)\" = '{calls}' ]"));
+    }
+
     let release = format!("{start}; export ASSIZE_HOME=$TOP/erin\n{wait}");
     club.exits(10, &release.replace("18000", "1")).has("ci has built it; alice or bob must agree");
     club.ok(&format!("alice watch --once; push alice; {release}cmp ../dist/bin/app.wasm app.wasm"));
     club.ok("dave install ci/app@2.0").lacks(" built");
+}
+
+/// Makes the job's mirror a branch, and returns the workflow's steps that build and sign.
+fn job_on_a_branch(club: &Club) -> [String; 2] {
+    club.ok(&format!("cd $DEST/ci; git init -qb mirror; git config receive.denyCurrentBranch updateInstead; {COMMIT}"));
+    let workflow = club.ok("alice -q group workflow --as ci --commits app --install true");
+    let [_, build, sign, ..] = &steps(&workflow.text)[..] else { panic!("{}", workflow.text) };
+    let start = "export LINK=$(cat link) PACKAGE=app GITHUB_REF_TYPE=branch READERS=public KEY=$(cat ci.key) ASSIZE_HOME=$TOP/runner";
+    [
+        format!("{start}; rm -rf runner mirror; git clone -q $DEST/ci mirror; cd app\n{build}"),
+        format!("{start}; cd mirror\n{sign}"),
+    ]
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn job_builds_and_signs_only_the_steps_of_its_commit() {
+    let club = team();
+    let [build, sign] = job_on_a_branch(&club);
+    club.ok(&build).has("built part");
+    club.ok(&sign);
+    club.ok(&format!("alice watch --once; push alice; cd app; echo two >main.c; {COMMIT}"));
+
+    club.ok(&build).has("downloaded part").has("built app").lacks("built part");
+    club.ok(&sign).has("signed 1 statement");
+    club.ok("alice watch --once; push alice; dave fetch -f app app");
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn job_that_has_downloaded_a_step_signs_no_result() {
+    let club = team();
+    club.ok(&format!(
+        "change --only app --delay 0s; alice group build; push alice; bob group build
+        alice push $DEST/alice --archives all; bob push $DEST/alice
+        job2 build app --share --rebuild; job2 {PUSH}"
+    ))
+    .has("downloaded part");
+
+    let reports = r#"key=$(basename $DEST/ci/feeds/*.home .home)
+        for file in $DEST/ci/archives/*; do zstdcat $file | grep -a "\"keys\":..key:$key" || true; done"#;
+    club.ok(reports).lacks(r#""tables":{""#);
+
+    // A job for the group's set executes every step.
+    club.ok(&format!("join job3; job3 group build app --as ci; job3 {PUSH}"));
+    club.ok(reports).has(r#""tables":{""#);
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn job_pushes_after_the_branch_has_moved_unless_its_feed_has() {
+    let club = team();
+    let [build, sign] = job_on_a_branch(&club);
+    club.ok(&build);
+    club.ok(&format!("change; alice push $DEST/ci; cd $DEST/ci; {COMMIT}"));
+    club.ok(&sign);
+    club.ok("[ -e $DEST/ci/group/2 ]; alice watch --once; push alice; dave fetch -f app app");
+
+    club.ok(&format!("cd app; echo two >main.c; {COMMIT}"));
+    club.ok(&build);
+    club.ok(&format!(
+        "later=+5 job1 {PUSH}; cd $DEST/ci; {COMMIT}; git rev-parse HEAD >$TOP/before"
+    ));
+    club.exits(1, &sign);
+    club.ok("git -C $DEST/ci rev-parse HEAD | cmp - before");
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn release_job_gets_the_vote_of_a_laptop_that_is_off() {
+    for (option, bobs) in [
+        ("--mirror $URL/bob", "--push $DEST/bob"),
+        ("--node $(erin -q peer invite | grep -om1 'peer:[a-z2-7]*')", ""),
+    ] {
+        let club = team();
+        club.ok(&format!(
+            "erin node start; change {option}; push alice; join erin; job1 {PUSH} --sources=public
+            bob node start --watch {bobs}; eventually dave fetch -f app app; bob node stop
+            join job3; job3 fetch -f app app -o dist; cmp dist/bin/app.wasm app/app.wasm"
+        ));
+    }
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn node_evicts_the_oldest_commits_that_it_has_repeated() {
+    let club = team();
+    club.ok(&format!(
+        "echo '{{ network: {{ listen: [], mdns: false }}, seed: {{ bytes: 5e6 }} }}' >alice/config.jsonnet; cd app
+        for commit in 1 2 3 4 5; do
+          head -c 1000000 /dev/urandom >noise; {COMMIT}; job1 -q build noise --share | cut -c1-56 >../result-$commit
+          job1 {PUSH} --sources=public; alice watch --once
+        done"
+    ));
+
+    // Each commit has a source and a result.
+    let has = "has() { alice nar ls $(cat result-$1) >/dev/null; }; lacks() { ! has $1; }";
+    club.ok(&format!("{has}; has 1; alice node start --watch; eventually lacks 1; lacks 2; has 5"));
+    club.ok("[ $(du -sb alice/cas | cut -f1) -lt 6000000 ]");
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn why_names_the_jobs_further_file_without_a_node() {
+    let club = team();
+    club.ok(&format!(
+        "cd app; echo secret >ci.log; job2 build --share; job2 {PUSH} --sources=public; rm ci.log"
+    ))
+    .has("ci.log");
+    club.exits(10, "dave why -f app app").has("ci.log");
 }
 
 #[test]

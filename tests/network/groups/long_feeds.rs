@@ -120,7 +120,7 @@ fn fork_before_a_later_checkpoint_is_proved() {
 fn false_index_or_withheld_block_does_not_block_the_others() {
     let club = Club::new(Host::nginx(""));
     club.found_with("--format 2").ok(
-        r#"echo '{"dissent": "alarm"}' >alarm.json; change --policy alarm.json; push alice carol"#,
+        r#"echo '{"dissent": "alarm"}' >alarm.json; change --policy alarm.json; push alice; bob join --yes; push bob carol"#,
     );
     grow(&club, 0..9000);
     club.lie("carol");

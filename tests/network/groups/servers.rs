@@ -56,6 +56,41 @@ impl Host {
         Self::nginx_after("", "", directives)
     }
 
+    /// nginx as a cache in front of `origin`, with its default rules.
+    pub(crate) fn nginx_cache(origin: SocketAddr) -> Self {
+        // The directives end the block `server`, because the cache's zone is defined beside it.
+        Self::nginx(&format!(
+            "location / {{ proxy_pass http://{origin}; proxy_cache all; proxy_cache_revalidate on; }} }}
+             proxy_cache_path cache keys_zone=all:1m use_temp_path=off; upstream unused {{ server {origin};"
+        ))
+    }
+
+    /// Squid as a cache in front of `origin`, which guesses lifetimes as by default.
+    pub(crate) fn squid_cache(origin: SocketAddr) -> Self {
+        let peer = format!("{} parent {}", origin.ip(), origin.port());
+        Self::start(
+            &format!(
+                r#"chmod 711 .
+                printf '%s\n' "http_port $AT accel" 'cache_peer {peer} 0 no-query no-digest originserver login=PASSTHRU' \
+                  'http_access allow all' 'refresh_pattern . 0 20% 4320' 'maximum_object_size_in_memory 8 MB' \
+                  'pid_filename none' 'cache_log /dev/null' 'access_log none' 'pinger_enable off' 'netdb_filename none' \
+                  'visible_hostname proxy' 'dns_nameservers 127.0.0.1' >squid.conf
+                exec squid -N -d 1 -n "test$$" -f "$ROOT/squid.conf""#
+            ),
+            "",
+        )
+    }
+
+    /// Varnish in front of `origin`, with its built-in rules.
+    pub(crate) fn varnish(origin: SocketAddr) -> Self {
+        Self::start(
+            &format!(
+                "exec varnishd -F -j none -n \"$ROOT/work\" -a $AT -b {origin} -T none -s malloc,32m -p thread_pool_min=10"
+            ),
+            "",
+        )
+    }
+
     /// Serves the address `node` as `https://node.test`, with a certificate of the authority in `ca.pem`.
     pub(crate) fn https_front(node: SocketAddr) -> Self {
         let certificates =

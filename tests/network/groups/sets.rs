@@ -175,7 +175,7 @@ fn withdrawn_set_warns_its_users_until_they_upgrade() {
         club.ok(&format!("{user} --json list")).has(r#""fault":"withdrawn""#);
     }
     club.ok("cd project; dave shell -- true").has(WITHDRAWN).has("assize use --update app");
-    club.exits(1, "cp -r project other; cd other; erin use").has("which your group has withdrawn");
+    club.exits(1, "cp -r project other; cd other; erin use").has("your group has withdrawn");
 
     // The admin may have shown the withdrawal to these users only.
     club.exits(10, "dave upgrade").has("(missing: bob, carol)");

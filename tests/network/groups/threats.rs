@@ -123,7 +123,7 @@ fn frozen_group_accepts_nothing(club: &Club) {
 
 fn stolen_key_has_one_vote(club: &Club) {
     club.found()
-        .ok(r#"echo '{"dissent": "alarm"}' >alarm.json; change --policy alarm.json; push alice"#);
+        .ok(r#"echo '{"dissent": "alarm"}' >alarm.json; change --policy alarm.json; push alice; bob join --yes; push bob"#);
     club.lie("carol");
     club.ok(
         "push carol; carol key revoke -o revocation; alice attest import revocation; join dave",

@@ -34,7 +34,7 @@ fn votes_and_pushes_pass_squid() {
 }
 
 /// Forwards connections, and breaks the first few that reach 100 kB.
-fn unreliable(server: SocketAddr) -> SocketAddr {
+pub(super) fn unreliable(server: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let breaks =

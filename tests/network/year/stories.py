@@ -460,7 +460,7 @@ class Machines(Story):
             until(lambda user=user: user.can("fetch a b"), pause=1)
             self.assertEqual(kinds(member), set())
             self.assertEqual("/ip6" in member.log(), not families)
-            self.assertEqual(member.shell(f"{unit} ExecStop").returncode, 0)
+            self.assertEqual(member.shell(f"{member.assize} node stop").returncode, 0)
 
             node.communicate(timeout=120)
             self.assertEqual(node.returncode, 0)

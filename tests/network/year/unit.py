@@ -1,6 +1,6 @@
 """Runs a command of the shipped systemd unit with that unit's umask, privileges, system calls and sockets.
 
-usage: unit.py ASSIZE ExecStart|ExecStop [FAMILY]...    The kernel seems to lack these address families.
+usage: unit.py ASSIZE ExecStart [FAMILY]...    The kernel seems to lack these address families.
 
 systemd itself needs a control group of the real machine. Its mounts and its limits are therefore not applied.
 """

@@ -112,7 +112,8 @@ impl User {
         for tail in self.bobs.iter().filter(|_| rules == Rules::Current) {
             forks.extend(tail.sign(chain).entries.iter().filter_map(|entry| known.add(entry)));
         }
-        let is_usable = |tail: &&Tail| known.admits(&Head::after(tail.sign(chain).entries.last().unwrap()));
+        let is_usable =
+            |tail: &&Tail| known.admits(&Head::after(tail.sign(chain).entries.last().unwrap()));
         let used = self.bobs.iter().filter(is_usable).max_by_key(|tail| tail.len());
         if !self.bobs.is_empty() {
             tails.insert(Party::Bob, used.map(|tail| tail.sign(chain)));
@@ -121,7 +122,8 @@ impl User {
         statements.extend(known.statements().cloned());
         statements.extend(tails.values().flatten().flat_map(|tail| tail.entries.clone()));
         let evidence = statements.into_iter().map(Evidence::Statement);
-        let evidence = Vec::from_iter(evidence.chain(forks.into_iter().map(Evidence::Equivocation)));
+        let evidence =
+            Vec::from_iter(evidence.chain(forks.into_iter().map(Evidence::Equivocation)));
         Knowledge { statuses: evidence.iter().collect(), tails }
     }
 
@@ -135,7 +137,13 @@ impl User {
         };
 
         let acknowledgements = Vec::from_iter(tails.values().flatten().map(acknowledgement));
-        self.confirmed.confirm(&Witnesses::new(&chain, chain.current(), &acknowledgements, &statuses, 0));
+        self.confirmed.confirm(&Witnesses::new(
+            &chain,
+            chain.current(),
+            &acknowledgements,
+            &statuses,
+            0,
+        ));
     }
 
     fn set(&self, rules: Rules) -> PackageSet {
@@ -160,18 +168,26 @@ impl User {
         let mut signatures = Vec::new();
         for (signer, tail) in tails {
             if voters.name_of(&signer.key()).is_some() && !(is_replaced && *signer == Party::Bob) {
-                let (page, report) = tail.as_ref().map(|tail| (tail.page, tail.report.clone())).unzip();
+                let (page, report) =
+                    tail.as_ref().map(|tail| (tail.page, tail.report.clone())).unzip();
                 signatures.push(Signature { key: signer.key(), page, report });
             }
         }
-        let verifier = Verifier { signatures: &signatures, disputed: &BTreeSet::new(), voters, statuses, policy };
+        let verifier = Verifier {
+            signatures: &signatures,
+            disputed: &BTreeSet::new(),
+            voters,
+            statuses,
+            policy,
+        };
 
         let set = self.set(rules);
         let mut found = verifier.find(&results::load, &set, TOOL).ok()?;
         if let Some(target) = found.offer.same_as.clone().filter(|_| rules == Rules::Unchecked) {
             found = verifier.find(&results::load, &set, &target).ok()?;
         }
-        let details: Details = page::read(&results::load, Verifier::agreed_details(&found.supports).ok()?)?;
+        let details: Details =
+            page::read(&results::load, Verifier::agreed_details(&found.supports).ok()?)?;
         let verdict = verifier.accept(&found.offer, &found.supports, &details, &[]).ok()?;
         Some(verdict.accepted()?.values().next()?.nar)
     }
@@ -208,12 +224,15 @@ impl State {
 
         let key = (self.user.clone(), self.changes.clone(), rules);
         let mut answers = ANSWERS.lock().unwrap();
-        *answers.entry(key).or_insert_with(|| self.user.accepted(&results::chain(&self.changes), rules))
+        *answers
+            .entry(key)
+            .or_insert_with(|| self.user.accepted(&results::chain(&self.changes), rules))
     }
 
     /// Returns the tails that the attacker can sign for the user's version.
     fn forgeries(&self) -> Vec<Tail> {
-        let lie = |signer, seq| Tail { seq, is_lie: true, ..report_of(signer, self.user.changes.len()) };
+        let lie =
+            |signer, seq| Tail { seq, is_lie: true, ..report_of(signer, self.user.changes.len()) };
         let plausible = report_of(self.broken, self.user.changes.len());
         let mut tails = vec![plausible, lie(self.broken, plausible.seq + 10)];
 
@@ -233,9 +252,12 @@ impl Model for Deliveries {
 
     fn init_states(&self) -> Vec<State> {
         let confirmed = ConfirmedSets::new(results::chain(&[]).current());
-        let user = User { changes: Vec::new(), bobs: Vec::new(), others: BTreeMap::new(), confirmed };
+        let user =
+            User { changes: Vec::new(), bobs: Vec::new(), others: BTreeMap::new(), confirmed };
         let begin = |broken| {
-            let honest = [Party::Alice, Party::Bob, Party::Carol].into_iter().filter(|party| *party != broken);
+            let honest = [Party::Alice, Party::Bob, Party::Carol]
+                .into_iter()
+                .filter(|party| *party != broken);
             State {
                 broken,
                 changes: Vec::new(),
@@ -294,28 +316,36 @@ impl Model for Deliveries {
             Property::always(NO_SECRET_SET, |model: &Self, state: &State| {
                 let chain = results::chain(&state.changes);
                 let taken = state.user.set(model.rules).id();
-                let mut seen = state.witnessed.iter().map(|index| chain.versions()[*index].packages(0));
+                let mut seen =
+                    state.witnessed.iter().map(|index| chain.versions()[*index].packages(0));
                 !has_one_key(state) || seen.any(|set| set.id() == taken)
             }),
             Property::always(NO_REDIRECTION, |model: &Self, state: &State| {
                 let expected = true_output(&state.user.set(model.rules).nar, TOOL);
                 state.accepted(model.rules).is_none_or(|nar| nar == expected || nar == FALSE_OUTPUT)
             }),
-            Property::always("one key gets no false output accepted", |model: &Self, state: &State| {
-                !has_one_key(state) || state.accepted(model.rules) != Some(FALSE_OUTPUT)
-            }),
+            Property::always(
+                "one key gets no false output accepted",
+                |model: &Self, state: &State| {
+                    !has_one_key(state) || state.accepted(model.rules) != Some(FALSE_OUTPUT)
+                },
+            ),
             Property::always(NO_RETIRED_VOTE, |model: &Self, state: &State| {
                 !state.user.knows_succession() || state.accepted(model.rules) != Some(FALSE_OUTPUT)
             }),
-            Property::sometimes("a successor's result brings a new set", |model: &Self, state: &State| {
-                let has_only_honest = !state.user.others.contains_key(&state.broken);
-                state.user.changes == [Change::NewSet]
-                    && has_only_honest
-                    && state.user.knows_succession()
-                    && state.user.bobs.iter().any(|tail| tail.is_lie)
-                    && state.user.set(model.rules) == *results::chain(&state.changes).current().packages(0)
-                    && state.accepted(model.rules).is_some()
-            }),
+            Property::sometimes(
+                "a successor's result brings a new set",
+                |model: &Self, state: &State| {
+                    let has_only_honest = !state.user.others.contains_key(&state.broken);
+                    state.user.changes == [Change::NewSet]
+                        && has_only_honest
+                        && state.user.knows_succession()
+                        && state.user.bobs.iter().any(|tail| tail.is_lie)
+                        && state.user.set(model.rules)
+                            == *results::chain(&state.changes).current().packages(0)
+                        && state.accepted(model.rules).is_some()
+                },
+            ),
         ]
     }
 }

@@ -132,7 +132,11 @@ fn accepts(rule: &(Policy, Voters), parties: &[Party]) -> bool {
 }
 
 /// Like [`accepts`], if a further party has voted for another output.
-fn accepts_despite((policy, voters): &(Policy, Voters), parties: &[Party], dissenter: Option<Party>) -> bool {
+fn accepts_despite(
+    (policy, voters): &(Policy, Voters),
+    parties: &[Party],
+    dissenter: Option<Party>,
+) -> bool {
     let name = Name::out();
     let action = ActionId::from_bytes([1; 32]);
     let result = |byte| ClaimedResult::Built {
@@ -248,15 +252,23 @@ impl Model for Group {
             Property::always(NO_FALSE_BYTES, |group: &Self, state: &State| {
                 !accepts(&state.user_policy(group.rules), &state.attackers())
             }),
-            Property::always("the dissent of an agreed member stops an output", |group: &Self, state: &State| {
-                let chain = state.chain(Party::User);
-                let agreed = &chain.versions()[state.agreed];
-                let can_dissent = agreed.member(&[Party::Bob.key()]).is_some() && agreed.terms().policy["dissent"] == "hold";
-                let others = [Party::Alice, Party::Carol, Party::Puppet];
-                group.rules == Rules::AdminsDecide
-                    || !can_dissent
-                    || !accepts_despite(&state.user_policy(group.rules), &others, Some(Party::Bob))
-            }),
+            Property::always(
+                "the dissent of an agreed member stops an output",
+                |group: &Self, state: &State| {
+                    let chain = state.chain(Party::User);
+                    let agreed = &chain.versions()[state.agreed];
+                    let can_dissent = agreed.member(&[Party::Bob.key()]).is_some()
+                        && agreed.terms().policy["dissent"] == "hold";
+                    let others = [Party::Alice, Party::Carol, Party::Puppet];
+                    group.rules == Rules::AdminsDecide
+                        || !can_dissent
+                        || !accepts_despite(
+                            &state.user_policy(group.rules),
+                            &others,
+                            Some(Party::Bob),
+                        )
+                },
+            ),
             Property::always(
                 "one added or removed member needs no question",
                 |group: &Self, state: &State| {

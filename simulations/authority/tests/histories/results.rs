@@ -81,14 +81,16 @@ pub(crate) fn true_output(set: &NarHash, name: &str) -> NarHash {
 }
 
 fn set(nar: NarHash, tool: &Value) -> PackageSet {
-    let Output { nar: first, size } = page(&json!({ "entries": { TOOL: tool, OTHER: { "package": true } } }));
+    let Output { nar: first, size } =
+        page(&json!({ "entries": { TOOL: tool, OTHER: { "package": true } } }));
     let set = PackageSet { nar, size: 1, from: 0, attributes: Vec::new() };
     set.with_catalogue(Catalogue { nar: first, size, count: 2 })
 }
 
 /// Returns the versions that result from some changes. Signing is slow, so each chain is made once.
 pub(crate) fn chain(changes: &[Change]) -> Arc<Chain> {
-    static CHAINS: LazyLock<Mutex<HashMap<Vec<Change>, Arc<Chain>>>> = LazyLock::new(Mutex::default);
+    static CHAINS: LazyLock<Mutex<HashMap<Vec<Change>, Arc<Chain>>>> =
+        LazyLock::new(Mutex::default);
     if let Some(known) = CHAINS.lock().unwrap().get(changes) {
         return known.clone();
     }
@@ -182,12 +184,22 @@ impl Tail {
             description: None,
             access: Vec::new(),
         };
-        let step = Step { name: out.clone(), action, outputs: outputs.clone(), is_fetch: false, is_read: false };
+        let step = Step {
+            name: out.clone(),
+            action,
+            outputs: outputs.clone(),
+            is_fetch: false,
+            is_read: false,
+        };
         let details = page(&json!(Details { package, steps: vec![step], bill: Value::Null }));
 
         let platform = Platform { engine: out.clone(), arch: out.clone(), os: out };
         let vote = Body::Built(Attestation { action, outputs, execution_proof: None, platform });
-        SignedResult { details, vote: (&self.statement(self.seq - 2, None, vote)).into(), has_proofs: false }
+        SignedResult {
+            details,
+            vote: (&self.statement(self.seq - 2, None, vote)).into(),
+            has_proofs: false,
+        }
     }
 
     /// A user who has only the tail cannot check an entry's link to those before it.

@@ -30,7 +30,8 @@ pub(crate) enum Party {
 }
 
 impl Party {
-    const ALL: [Self; 6] = [Self::Alice, Self::Bob, Self::Carol, Self::Puppet, Self::User, Self::Successor];
+    const ALL: [Self; 6] =
+        [Self::Alice, Self::Bob, Self::Carol, Self::Puppet, Self::User, Self::Successor];
 
     pub(crate) fn name(self) -> Name {
         Name::new(format!("{self:?}").to_lowercase()).unwrap()
