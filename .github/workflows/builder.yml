@@ -69,10 +69,12 @@ jobs:
           ASSIZE_LOGINS: ${{ secrets.ASSIZE_LOGINS }}
         run: |
           sign() { printenv KEY | assize push . --key-file - --archives outputs --split; }
-          git config user.name builder && git config user.email builder@example.org
+          git config user.name builder
+          git config user.email builder@example.org
           for pause in 1 10 60; do
             sign
-            git add . && git commit --allow-empty -qm votes
+            git add .
+            git commit --allow-empty -qm votes
             git push -q && exit
             sleep "$pause"
             # The branch may have moved, for example for a new version of the group. If another

@@ -395,23 +395,32 @@ impl Rebuilder {
             return Ok(Rebuilt::Built { realisation, attested });
         }
         let begun = Instant::now();
+        let inputs = subject.known.action.inputs().copied();
+        let absent = Vec::from_iter(inputs.filter(|nar| !self.store().contains(nar)));
         let execution = self.execute(&subject, allowance, progress).await;
-        self.mark_repeated(&subject, execution.as_ref().ok());
+        self.mark_repeated(&subject, absent, execution.as_ref().ok());
         self.conclude(&subject.id, subject.known, execution?, begun.elapsed())
     }
 
-    /// A failure is only logged, because the vote matters more than the room.
-    fn mark_repeated(&self, subject: &Subject, execution: Option<&Execution>) {
+    /// Marks the `new` inputs and the outputs. Any other input may be the owner's, and only keeps the
+    /// mark that it has. A failure is only logged, because the vote matters more than the room.
+    fn mark_repeated(
+        &self,
+        subject: &Subject,
+        mut new: Vec<NarHash>,
+        execution: Option<&Execution>,
+    ) {
         if !self.is_unattended || subject.is_own {
             return;
         }
 
-        let mut nars = Vec::from_iter(subject.known.action.inputs().copied());
+        let marks = RetentionMarks::new(self.store().home());
+        new.extend(subject.known.action.inputs().filter(|nar| marks.is_repeated(nar)));
         if let Some(Execution::Built(executed)) = execution {
-            nars.extend(executed.outputs.values().map(|output| output.nar));
+            new.extend(executed.outputs.values().map(|output| output.nar));
         }
-        nars.retain(|nar| self.store().contains(nar));
-        if let Err(error) = RetentionMarks::new(self.store().home()).touch_repeated(nars) {
+        new.retain(|nar| self.store().contains(nar));
+        if let Err(error) = marks.touch_repeated(new) {
             warn!(%error, "cannot mark the archives of a repeated build");
         }
     }

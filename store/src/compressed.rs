@@ -21,6 +21,11 @@ impl Store {
         File::open(self.compressed_path(nar)).ok()
     }
 
+    /// Removes all copies, to free the disk. Those that are in use may stay.
+    pub fn remove_compressed_copies(&self) {
+        let _ = fs::remove_dir_all(&self.home.compressed);
+    }
+
     /// Saves the copy that `compress` writes from an intact archive.
     pub fn add_compressed_copy(
         &self,

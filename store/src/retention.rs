@@ -84,6 +84,10 @@ impl RetentionMarks {
         Ok(())
     }
 
+    pub fn is_repeated(&self, nar: &NarHash) -> bool {
+        marks::path(&self.0.join(REPEATED), nar).exists()
+    }
+
     /// Returns the archives of [`RetentionMarks::touch_repeated`], with the times of their last use.
     pub fn repeated(&self) -> Result<BTreeMap<NarHash, SystemTime>, DiskError> {
         let mut used = BTreeMap::new();

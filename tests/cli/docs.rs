@@ -167,7 +167,8 @@ fn help(command: &[&str]) -> Option<String> {
 fn command_error(line: &str) -> Option<String> {
     let (_, command) = line.split_once("$ ").unwrap_or(("", line));
     let words: Vec<_> = command.strip_prefix("assize ")?.split_whitespace().collect();
-    let words = words.split(|word| ["--", "#", "|", ">"].contains(word)).next()?;
+    let words =
+        words.split(|word| ["--", "#", "|", ">"].contains(word) || word.contains("$(")).next()?;
     let is_name = |word: &&str| {
         word.chars().all(|character| character.is_ascii_lowercase() || character == '-')
     };

@@ -32,6 +32,7 @@ const CONSTANTS: &str = "
     trust/src/limits GROUP_BYTES_MAX
     node/mirror/src/link LINK_BYTES_MAX
     trust/src/results/page BYTES_MAX
+    node/src/member/cataloguing ENTRY_BYTES_MAX
     trust/src/results/table TABLE_BYTES_MAX
     node/attest/src/key FILE_BYTES_MAX
     cli/src/passphrase PASSPHRASE_BYTES_MAX

@@ -1,7 +1,7 @@
 //! Serves HTTP to a limited number of connections, none of which can hold its place by doing nothing.
 //!
 //! At the limit, a new connection waits until another one has ended or has been given up. Idle ones
-//! are given up first, and then those whose client has stopped reading. A running download stays.
+//! are given up first, and then those whose client has all but stopped reading.
 
 mod activity;
 

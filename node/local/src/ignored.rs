@@ -104,7 +104,7 @@ impl Checkout {
 
         // Before the first commit, no file is a stray one.
         let has_commit = !listing.untracked.is_empty() && git::commit(&self.top, "HEAD").is_some();
-        let untracked = listing.untracked.iter().filter(|_| has_commit);
+        let untracked = listing.untracked.iter().filter(|_| has_commit).chain(&listing.surplus);
         absent
             .chain(untracked.map(|path| Difference::new(path.clone(), Cause::Uncommitted)))
             .collect()

@@ -14,6 +14,7 @@ use std::{
 
 use attest::{group::GroupFile, outline::Outline, sharing};
 use local::cache::Cache;
+use platform::files::free_space;
 use protocol::{
     evidence::{Evidence, MAGIC},
     id::{ActionId, NarHash},
@@ -30,6 +31,12 @@ use crate::{HEADS, feed_file::encode, index, segments};
 /// The first client waits for the compression, so speed matters more than in a push.
 const ZSTD_LEVEL: i32 = 3;
 
+/// Maximum number of requests that wait for a compression.
+const COMPRESSIONS_WAITING_MAX: usize = 32;
+
+/// Minimum free space that a compressed copy leaves, in bytes.
+const FREE_BYTES_MIN: u64 = 2 << 30;
+
 /// Maximum age of a file that is served again. A new statement ends it at once, but the store's
 /// revision does not cover signed heads.
 const REUSE_TIME_MAX: Duration = Duration::from_secs(1);
@@ -45,7 +52,7 @@ pub struct Served {
     /// Every command waits for `heads`, so that file does not wait for the feeds.
     making_heads: Mutex<()>,
     making_others: Mutex<()>,
-    compressing: Mutex<()>,
+    compressing: Arc<Mutex<()>>,
 }
 
 /// A file that has been made from the feeds.
@@ -107,7 +114,7 @@ impl Served {
             made: Mutex::default(),
             making_heads: Mutex::default(),
             making_others: Mutex::default(),
-            compressing: Mutex::default(),
+            compressing: Arc::default(),
         }
     }
 
@@ -134,24 +141,30 @@ impl Served {
         File::open(self.store.nar_path(nar)).ok()
     }
 
-    /// Also returns `None` if the disk has no room for the copy. Clients then take the plain archive.
+    /// Also returns `None` if the node lacks the time or the room for a new copy. Clients then take
+    /// the plain archive.
     fn compressed_archive(&self, nar: &NarHash) -> Option<File> {
-        if !self.store.is_shared_nar(nar) || !self.store.contains(nar) {
-            return None;
+        let size = self.archive(nar)?.metadata().ok()?.len();
+        if let Some(copy) = self.store.compressed_copy(nar) {
+            return Some(copy);
         }
 
-        self.store.compressed_copy(nar).or_else(|| {
-            let _turn = lock(&self.compressing);
-            if self.store.compressed_copy(nar).is_none() {
-                let compress =
-                    |from, to: &mut File| zstd::stream::copy_encode(from, to, ZSTD_LEVEL);
-                let added = self.store.add_compressed_copy(nar, compress);
-                added
-                    .inspect_err(|error| debug!(%nar, %error, "cannot compress an archive"))
-                    .ok()?;
+        // Each request that waits holds a further reference.
+        let turns = self.compressing.clone();
+        if Arc::strong_count(&turns) > 1 + COMPRESSIONS_WAITING_MAX {
+            return None;
+        }
+        let _turn = lock(&turns);
+
+        let has_room =
+            free_space(self.store.home()).is_none_or(|free| free >= size + FREE_BYTES_MIN);
+        if has_room && self.store.compressed_copy(nar).is_none() {
+            let compress = |from, to: &mut File| zstd::stream::copy_encode(from, to, ZSTD_LEVEL);
+            if let Err(error) = self.store.add_compressed_copy(nar, compress) {
+                debug!(%nar, %error, "cannot compress an archive");
             }
-            self.store.compressed_copy(nar)
-        })
+        }
+        self.store.compressed_copy(nar)
     }
 
     fn reuse_or_make(

@@ -130,6 +130,10 @@ impl Seeder {
             }
         }
 
+        if now.is_disk_short {
+            store.remove_compressed_copies();
+        }
+
         let scan_limits = ScanLimits {
             end: Instant::now() + EVALUATION_TIME_MAX,
             failed: self.failed.keys().copied().collect(),

@@ -120,7 +120,8 @@ fn files_have_lengths_validators_and_ranges(origin: Origin, cache: Cache) {
         [ $(ask $path -r 100-199) = 206 ]; [ "$(header content-range)" = "bytes 100-199/$(wc -c <whole)" ]
         # Squid ignores such a range.
         [ $(ask $path -r 9000000-) = 416 ] || cmp body whole
-        [[ $(ask $path; header cache-control) = 200*max-age=31536000* ]]"#);
+        [[ $(ask $path; header cache-control) = 200*max-age=31536000* ]]
+        [[ $(ask archives/absent; header cache-control) = 404*max-age=0* ]]"#);
 }
 
 fn broken_download_continues(origin: Origin, cache: Cache) {

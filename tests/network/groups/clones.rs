@@ -194,3 +194,20 @@ fn commit_is_read_from_a_clone_of_another_owner_or_hash() {
         [ $(GIT_TEST_ASSUME_DIFFERENT_OWNER=1 derivation app --commit) = $expected ]"
     ));
 }
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn submodule_that_a_job_leaves_empty_is_named_only_if_it_is_checked_out() {
+    let mut club = Club::new(Host::plain());
+    club.host.prelude += GIT;
+    club.sandbox.write("author/build.jsonnet", PROJECT);
+    club.ok(&format!(
+        "{SETTINGS}; git init -q library; (cd library; touch a; commit); cd author; cp ../set/files.wasm .
+        git init -q; git submodule -q add ../library src/library
+        git config -f .gitmodules submodule.src/library.update none; commit; git clone -q --recursive . ../job
+        [ $(derivation app --commit) = $(derivation app -f ../job) ]"
+    ));
+
+    club.ok("dave build -f job app --share").lacks("warning");
+    club.ok("dave build -f author app --share").has("`src/library`");
+}

@@ -28,10 +28,12 @@ const COMPILERS: &str = r#"
           exit "${failed-0}""#;
 
 /// The end of the step that signs. A rebase keeps the job's signatures, which must not be made twice.
-const PUBLISH: &str = r#"          git config user.name builder && git config user.email builder@example.org
+const PUBLISH: &str = r#"          git config user.name builder
+          git config user.email builder@example.org
           for pause in 1 10 60; do
             sign
-            git add . && git commit --allow-empty -qm votes
+            git add .
+            git commit --allow-empty -qm votes
             git push -q && exit
             sleep "$pause"
             # The branch may have moved, for example for a new version of the group. If another

@@ -32,12 +32,15 @@ use node::{
 use platform::paths::Real as _;
 use report::exit::{CliError, Code};
 use store::Store;
-use tokio::{net::TcpListener, task};
+use tokio::{net::TcpListener, sync::Semaphore, task};
 
 use super::{INDEX, PAGE};
 
 /// Maximum number of open connections.
 const CONNECTIONS_MAX: usize = 256;
+
+/// Maximum number of answers that are prepared at a time. That work goes on if its client has left.
+const ANSWERS_MAX: usize = 64;
 
 pub struct Server {
     listener: TcpListener,
@@ -48,6 +51,7 @@ struct Files {
     mirror: Served,
     /// The canonical path of the site.
     directory: Option<PathBuf>,
+    answering: Arc<Semaphore>,
 }
 
 impl Server {
@@ -65,7 +69,9 @@ impl Server {
                 .hint("choose another port for `--http`")
         })?;
         let mirror = Served::new(store);
-        Ok(Self { listener, files: Files { mirror, directory: site.map(Path::real).transpose()? } })
+        let directory = site.map(Path::real).transpose()?;
+        let answering = Arc::new(Semaphore::new(ANSWERS_MAX));
+        Ok(Self { listener, files: Files { mirror, directory, answering } })
     }
 
     /// Shares the machine's cache, which already knows where the reports of long feeds are.
@@ -116,8 +122,12 @@ async fn respond(
         ),
     ];
 
-    let answered = task::spawn_blocking(move || files.answer(&path, &request)).await;
-    let response = match answered.unwrap_or(Err(StatusCode::INTERNAL_SERVER_ERROR)) {
+    let turn = files.answering.clone().acquire_owned().await;
+    let answered = task::spawn_blocking(move || {
+        let _turn = turn;
+        files.answer(&path, &request)
+    });
+    let response = match answered.await.unwrap_or(Err(StatusCode::INTERNAL_SERVER_ERROR)) {
         Ok(response) => response,
         Err(status) => refusal(status),
     };

@@ -17,6 +17,16 @@ use crate::{FetchError, client::Client, error::GIT, partial::disk_error};
 /// The attributes that can change a file.
 const ATTRIBUTES: [&str; 4] = ["eol", "ident", "working-tree-encoding", "filter"];
 
+/// The settings that differ between systems. Git writes only temporary files, so any name is safe.
+const LIKE_LINUX: [&str; 6] = [
+    "core.autocrlf=false",
+    "core.eol=lf",
+    "core.ignoreCase=false",
+    "core.precomposeUnicode=false",
+    "core.protectHFS=false",
+    "core.protectNTFS=false",
+];
+
 /// The empty directory that stands for the checkout, the user's home and Git's settings.
 const EMPTY: &str = "empty";
 
@@ -127,7 +137,7 @@ fn run_isolated(
     let [top, empty, index, absent] = ["", EMPTY, "index", "absent"]
         .map(|name| repository.directory.join(name).to_string_lossy().into_owned());
     let git_dir = format!("--git-dir={top}");
-    let settings = ["-c", "core.autocrlf=false", "-c", "core.eol=lf"];
+    let settings = LIKE_LINUX.map(|setting| ["-c", setting]).concat();
 
     let client = Client {
         programs: &[&[&[GIT, "-C", &empty, &git_dir, "--work-tree=."][..], &settings].concat()],

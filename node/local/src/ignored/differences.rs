@@ -57,6 +57,10 @@ pub fn find(directory: &Path) -> Option<Vec<Difference>> {
         absent.map(|(path, gap)| Difference::new(path.clone(), Cause::Absent(*gap))),
     );
 
+    found.extend(
+        listing.surplus.iter().map(|path| Difference::new(path.clone(), Cause::Uncommitted)),
+    );
+
     let submodules = listing.submodules.iter().map(PathBuf::as_path);
     for directory in [directory].into_iter().chain(submodules) {
         found.extend(in_repository(directory, &listing)?);
@@ -145,7 +149,8 @@ fn check_out(top: &Path, files: &BTreeSet<PathBuf>) -> Option<tempfile::TempDir>
     let directory = tempfile::tempdir().ok()?;
     let mut git = without_filters(top)?;
     git.args(["-c", "core.autocrlf=false", "-c", "core.eol=lf", "-c", "core.attributesFile="]);
-    git.args(["checkout-index", "-z", "--stdin", "--prefix"]).arg(directory.path().join(""));
+    git.args(["-c", "core.ignoreCase=false", "checkout-index", "-z", "--stdin", "--prefix"])
+        .arg(directory.path().join(""));
     git.stdin(list).output().ok().map(|_| directory)
 }
 

@@ -1,6 +1,7 @@
 //! Asks Git for the files of a checkout. Only Git knows which are tracked in spite of a rule.
 
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     ops::Bound,
     path::{Path, PathBuf},
@@ -52,6 +53,8 @@ pub(super) struct Listing {
     pub(super) conversions: Vec<(PathBuf, Conversion)>,
     pub(super) line_ends: BTreeMap<PathBuf, LineEnds>,
     pub(super) absent: Vec<(PathBuf, Gap)>,
+    /// The submodules that are checked out, although a recursive clone leaves them empty.
+    pub(super) surplus: BTreeSet<PathBuf>,
     /// The submodules that are checked out, including nested ones.
     pub(super) submodules: Vec<PathBuf>,
 }
@@ -66,6 +69,7 @@ impl Listing {
         let endings = git(directory, &line_ends::question(settings.converts_all))?;
         listing.line_ends.extend(line_ends::parse(directory, &endings.stdout));
 
+        let skipped = LazyCell::new(|| skipped_submodules(directory));
         for line in output.stdout.split(|byte| *byte == 0) {
             let [tag, b' ', rest @ ..] = line else { continue };
             let is_tracked = *tag != UNTRACKED_TAG;
@@ -80,8 +84,12 @@ impl Listing {
             }
             if *tag == SKIPPED_TAG && path.symlink_metadata().is_err() {
                 listing.absent.push((path.clone(), Gap::Sparse));
-            } else if facts.starts_with("160000") && !path.join(".git").exists() {
-                listing.absent.push((path.clone(), Gap::Submodule));
+            } else if facts.starts_with("160000") {
+                match (path.join(".git").exists(), skipped.contains(&path)) {
+                    (false, false) => listing.absent.push((path.clone(), Gap::Submodule)),
+                    (true, true) => _ = listing.surplus.insert(path.clone()),
+                    _ => {}
+                }
             }
             if is_tracked {
                 listing.tracked.insert(path.clone());
@@ -109,6 +117,7 @@ impl Listing {
         self.conversions.append(&mut inner.conversions);
         self.line_ends.append(&mut inner.line_ends);
         self.absent.append(&mut inner.absent);
+        self.surplus.append(&mut inner.surplus);
         self.submodules.append(&mut inner.submodules);
         self.untracked.append(&mut inner.untracked);
     }
@@ -172,6 +181,24 @@ impl Settings {
 pub(super) fn has_below(files: &BTreeSet<PathBuf>, path: &Path) -> bool {
     let mut later = files.range::<Path, _>((Bound::Included(path), Bound::Unbounded));
     later.next().is_some_and(|file| file.starts_with(path))
+}
+
+/// Returns the submodules with `update = none`.
+fn skipped_submodules(directory: &Path) -> Vec<PathBuf> {
+    let listed =
+        git(directory, &["config", "--no-includes", "-z", "--list", "--blob", ":.gitmodules"]);
+    let (Some(listed), Some(top)) = (listed, super::repository(directory)) else {
+        return Vec::new();
+    };
+
+    let text = String::from_utf8_lossy(&listed.stdout);
+    let settings =
+        BTreeMap::from_iter(text.split('\0').filter_map(|setting| setting.split_once('\n')));
+    let skipped = settings.iter().filter(|(_, value)| **value == "none");
+    let sections = skipped.filter_map(|(key, _)| key.strip_suffix(".update"));
+    sections
+        .filter_map(|section| Some(top.join(settings.get(&*format!("{section}.path"))?)))
+        .collect()
 }
 
 fn lfs_pointers(directory: &Path) -> Vec<PathBuf> {

@@ -45,7 +45,7 @@ impl LineEnds {
 /// Returns the arguments with which Git lists the line endings. With `converts_all`, no attribute has
 /// to mark a file as text. Git reads each file that it lists, so the others are left out.
 pub(super) fn question(converts_all: bool) -> Vec<&'static str> {
-    let mut args = vec!["ls-files", "-z", "--eol", "--"];
+    let mut args = vec!["-c", "core.ignoreCase=false", "ls-files", "-z", "--eol", "--"];
     if !converts_all {
         args.extend(TEXT_FILES);
     }
