@@ -1,4 +1,4 @@
-//! One suite for a node and for nginx with a directory, each directly and behind each shared cache.
+//! One suite for a node and for nginx with a directory, directly and through each shared cache.
 
 use std::{fs, net::SocketAddr};
 
@@ -147,7 +147,7 @@ fn stranger_gets_no_private_file(origin: Origin, cache: Cache) {
         Origin::Directory => [Guard::Password, Guard::PasswordAlone],
     };
     for guard in guards {
-        // A stranger's refusal must not be kept for the user either.
+        // An outsider's refusal must not be kept for the user either.
         let Site { club, .. } = &Site::new(origin, cache, guard, false);
         let refused = "for path in heads group/1 $(archive app); do [ $(ask $path) = 401 ]; done";
         club.ok(&format!("echo {guard:?}; {refused}; join dave; dave install app; {refused}"))
