@@ -1,8 +1,11 @@
 //! Explains verdicts: the votes, the rules, and the next step.
 
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
 
-use node::machine::own_vote::needs_own_vote;
+use node::{
+    ignored::differences::{Cause, Difference},
+    machine::own_vote::needs_own_vote,
+};
 use protocol::{
     id::ActionId,
     name::Name,
@@ -18,6 +21,7 @@ use trust::{
 };
 
 use crate::{
+    checkout,
     exit::Code,
     output::{self, Line, Style},
     packages::ago,
@@ -95,6 +99,12 @@ fn missing_votes(verdict: &Verdict) -> Option<String> {
         format!("{lacking} of {}", output::list(missing))
     };
     Some(format!("pending: {builders} {verb} built it; {others} must agree"))
+}
+
+/// Names the untracked or changed files of a checkout, if there are any.
+pub fn uncommitted(files: &[PathBuf]) -> Option<String> {
+    let differences = files.iter().map(|file| Difference::new(file.clone(), Cause::Uncommitted));
+    checkout::describe(&Vec::from_iter(differences)).pop().map(|text| format!("note: {text}"))
 }
 
 /// Like [`summary`], but formatted for a terminal.
