@@ -31,12 +31,14 @@ impl Admin {
             Err(fork @ Error::Group(GroupError::Fork(_))) => Err(fork),
             other => Ok(other?),
         };
-        let current = call.machine.group()?;
+        let chain = call.machine.group_file().read()?.map(|group| group.chain);
+        let current = chain.as_ref().map(|chain| chain.current().clone());
         let tips = Vec::from_iter(call.machine.group_files().split()?.into_iter().flatten());
 
-        // A store that has adopted neither branch would only begin a third one.
-        let is_on_branch =
-            current.as_ref().is_some_and(|own| tips.iter().any(|tip| tip.id() == own.id()));
+        // A store that has adopted neither branch would only begin a third one. Its node may have
+        // recorded the split just before the store has extended its own branch.
+        let is_on_branch = chain
+            .is_some_and(|own| tips.iter().any(|tip| own.find(&tip.acknowledgement()).is_some()));
         if !is_on_branch {
             refreshed?;
         }
