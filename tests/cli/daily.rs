@@ -178,7 +178,10 @@ fn report_contains_verifiable_evidence() {
     assert!(as_dave("audit diff --offline squares").contains("carol"));
     // Carol's equivocation has voided her vote, but must not erase her lie.
     let shown = as_dave("audit show squares");
-    assert!(shown.lines().next().is_some_and(|summary| summary.contains("carol")), "{shown}");
+    assert!(
+        shown.starts_with("dissent  squares") && shown.contains("carol  (does not count"),
+        "{shown}"
+    );
     assert!(as_dave("audit reproduce --offline squares").contains("! carol: not counted"));
 }
 
