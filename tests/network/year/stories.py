@@ -391,6 +391,8 @@ class Versions(Story):
         self.publish()
         self.world.skip(4 * DAY)
         until(lambda: self.uma.can("group show") and self.has_newest(self.uma))
+        # Even this user waits for Ann's acknowledgement, which her node signs by itself.
+        until(lambda: "you keep the earlier" not in self.uma.run("group show"))
 
         self.uma.run("upgrade --yes")
 
