@@ -115,6 +115,7 @@ fn both_ways_keep_the_last_set_that_the_members_have_seen() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn members_hear_of_a_set_that_they_cannot_review() {
     let club = club();
     club.ok("new_version 2.0; change --packages set; push alice; bob group build app")
@@ -161,6 +162,7 @@ fn draft_from_before_a_set_has_come_due_is_not_signed() {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn withdrawn_set_warns_its_users_until_they_upgrade() {
     let club = club();
     club.ok("new_version 2.0; change --packages set --delay 0s
