@@ -36,7 +36,13 @@ class Story(LabCase):
 
     def accepted(self, packages="a b"):
         """Waits until Uma has the newest version and its packages, and returns their archives."""
-        until(lambda: self.uma.can(f"fetch {packages}") and self.has_newest(self.uma), pause=1)
+
+        def is_fetched():
+            # Until the members have acknowledged a set, the packages of the earlier one arrive.
+            done = self.uma.shell(f"assize fetch {packages}")
+            return done.returncode == 0 and "you keep the earlier" not in done.stderr
+
+        until(lambda: is_fetched() and self.has_newest(self.uma), pause=1)
         return [output["nar"] for output in self.uma.json(f"build {packages}")]
 
     def has_newest(self, machine):
