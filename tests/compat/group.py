@@ -3,10 +3,12 @@
 import functools
 import http.server
 import shutil
+import subprocess
 import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from urllib.parse import urlsplit
 
 from machine import Place
@@ -14,6 +16,7 @@ from machine import Place
 # The signed document cannot name a port that is free in every later run, so a proxy serves this host.
 MIRROR = "http://mirror.example/mirror/"
 MEMBERS = ["gwen", "hank"]
+CALENDAR = Path(__file__).resolve().parents[1] / "calendar/library"
 
 
 class Proxy(http.server.SimpleHTTPRequestHandler):
@@ -30,7 +33,8 @@ def served(place: Place) -> Iterator[None]:
     created = place.files / "created"
     if created.exists():
         offset = int(created.read_text()) + 60 - int(time.time())
-        place.prefix = ["env", "NO_FAKE_STAT=1", "DONT_FAKE_MONOTONIC=1", "faketime", "-f", f"{offset:+}"]
+        library = subprocess.check_output([CALENDAR, place.top], text=True).strip()
+        place.prefix = ["env", f"LD_PRELOAD={library}", f"CALENDAR_OFFSET={offset}"]
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Proxy, directory=place.files)) as server:
         threading.Thread(target=server.serve_forever).start()
         place.prefix += ["env", f"http_proxy=http://127.0.0.1:{server.server_port}", "no_proxy=localhost"]

@@ -1,8 +1,6 @@
 //! Tests that download outputs from the nodes that built them. The nodes are real, and use the
 //! loopback interface.
 
-use std::path::Path;
-
 use protocol::id::NarHash;
 use tests::machine::Machine;
 
@@ -68,15 +66,11 @@ fn two_of_three_votes_allow_download() {
 #[test]
 #[ignore = "run `.ci/test tests/surroundings`"]
 fn wrong_clocks_do_not_prevent_downloads() {
-    let library =
-        libfaketime().expect("this test needs `libfaketime`, which `.ci/setup shell` installs");
     let [alice, bob, dave] = ["-1d", "+1d", "+0"].map(|offset| {
         let mut machine = Machine::new(ASSIZE);
-        for (name, value) in
-            [("LD_PRELOAD", library), ("FAKETIME", offset), ("DONT_FAKE_MONOTONIC", "1")]
-        {
-            machine.sandbox.set_env(name, value);
-        }
+        let library = machine.sandbox.calendar_library();
+        machine.sandbox.set_env("LD_PRELOAD", &library);
+        machine.sandbox.set_env("CALENDAR_OFFSET", offset);
         machine.sandbox.ok(["key", "show"]);
         machine.start()
     });
@@ -103,17 +97,6 @@ fn first_statement_time(machine: &Machine) -> u64 {
     let key = machine.key().parse().expect("a key");
     let first = machine.store().statements(&key, 0).next().expect("a statement").expect("a store");
     first.statement().time
-}
-
-/// Returns the path of `libfaketime`, or `None` if the Debian package is not installed. The library
-/// changes the time that programs see.
-fn libfaketime() -> Option<&'static str> {
-    [
-        "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1",
-        "/usr/lib/aarch64-linux-gnu/faketime/libfaketime.so.1",
-    ]
-    .into_iter()
-    .find(|path| Path::new(path).exists())
 }
 
 /// A build downloads accepted outputs and executes the rest. With `--no-substitute` it executes

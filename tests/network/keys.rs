@@ -213,10 +213,12 @@ fn revocation_keeps_only_entries_of_owner() {
 /// Signs the result of `a` with a timestamp three days in the past.
 fn build_in_the_past(alice: &Machine) {
     alice.sandbox.configure("{ attest: false }");
-    sh(
-        alice,
-        "$0 build a; NO_FAKE_STAT=1 DONT_FAKE_MONOTONIC=1 faketime -f -73h $0 attest publish",
-    );
+    sh(alice, &format!("$0 build a; {} $0 attest publish", hours_ago(alice, 73)));
+}
+
+/// Returns the variables with which a command runs in the past.
+fn hours_ago(machine: &Machine, hours: u32) -> String {
+    format!("LD_PRELOAD={} CALENDAR_OFFSET=-{hours}h", machine.sandbox.calendar_library())
 }
 
 fn user_with_fresh_policy(alice: &Machine) -> Machine {
@@ -262,7 +264,7 @@ fn new_head_does_not_hide_withheld_retraction() {
     let alice = machine();
     build_in_the_past(&alice);
     let user = user_with_fresh_policy(&alice);
-    let past = "NO_FAKE_STAT=1 DONT_FAKE_MONOTONIC=1 faketime -f -72h";
+    let past = hours_ago(&alice, 72);
     sh(&alice, &format!("{past} $0 attest retract 0; $0 attest publish"));
     alice.sandbox.ok(["attest", "export", "--from", "9", "-o", "head"]);
     assert_eq!(user.sandbox.ok(["attest", "import", &path(&alice, "head")]), "1 new, 0 known\n");

@@ -146,6 +146,16 @@ impl Sandbox {
         self.variables.insert(name.into(), value.into());
     }
 
+    /// Returns a library for `LD_PRELOAD`, which adds `CALENDAR_OFFSET` to the date.
+    pub fn calendar_library(&self) -> String {
+        let mut command = Command::new(repository().join("tests/calendar/library"));
+        command.arg(self.directory.path());
+
+        let output = run_command(command);
+        assert_eq!(output.code, 0, "{}", output.err);
+        output.out.trim().into()
+    }
+
     pub fn run<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> CommandOutput {
         run_command(self.command(args))
     }

@@ -30,7 +30,8 @@ local write(name, text) = assize.tools(assize.source('files.wasm'), null).write(
 /// `field NAME` prints the first text with that name in some JSON. `new_version 2.0` gives `app` that
 /// version, and other bytes.
 const PEOPLE: &str = r#"
-as() { ASSIZE_HOME=$TOP/$1 ASSIZE_CACHE=${cache-$TOP/$1} ${later:+faketime -f $later} assize "${@:2}"; }
+at() { LD_PRELOAD=$($CALENDAR $TOP/..) CALENDAR_OFFSET=$1 "${@:2}"; }
+as() { ASSIZE_HOME=$TOP/$1 ASSIZE_CACHE=${cache-$TOP/$1} ${later:+at $later} assize "${@:2}"; }
 for who in alice bob carol dave erin job1 job2 job3; do
   eval "$who() { as $who \"\$@\"; }"
   mkdir -p $who $ASSIZE_CACHE/modules && ln -sfn $ASSIZE_CACHE/modules $who/modules
@@ -100,8 +101,9 @@ impl Club {
     pub(crate) fn exits(&self, code: i32, script: &str) -> Said {
         let checker = repository().join(".ci/check-workflows");
         let checks = format!("check_workflows() {{ {checker:?} \"$@\"; }}");
+        let calendar = repository().join("tests/calendar/library");
         let output = self.sandbox.shell(&format!(
-            "{}\n{checks}\n{PEOPLE}exec 2>&1; set -e\n{script}",
+            "{}\n{checks}\nCALENDAR={calendar:?}\n{PEOPLE}exec 2>&1; set -e\n{script}",
             self.host.prelude
         ));
         assert_eq!(output.code, code, "{script}\n{}{}", output.out, output.err);

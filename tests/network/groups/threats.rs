@@ -113,7 +113,7 @@ fn frozen_group_accepts_nothing(club: &Club) {
     club.found().ok("join dave; dave install app; join erin");
     club.exits(10, "later=+4d erin install app").has("alice, bob, carol").lacks(" built");
     club.exits(10, "later=+4d dave upgrade").has("nothing is accepted");
-    club.exits(42, "faketime -f +4d dave/bin/app");
+    club.exits(42, "at +4d dave/bin/app");
     club.ok("later=+4d erin info app").has("not possible now").lacks("will be");
     club.ok("later=+4d erin install app --no-substitute").has("built plan").has("built app");
     // Hiding a version has the same effect at once, unless the mirrors also cut the feeds.

@@ -1,7 +1,7 @@
 // Adds the seconds in the file LAB_CLOCK to the calendar and to the timers of a process.
 //
-// libfaketime cannot move the timers of a Rust program. Rust passes absolute deadlines to futex(2), so
-// the kernel would wait for the whole offset.
+// Rust passes absolute deadlines to futex(2), so those must move too. Otherwise, the kernel would wait
+// for the whole offset.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
