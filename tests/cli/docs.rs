@@ -167,8 +167,7 @@ fn help(command: &[&str]) -> Option<String> {
 fn command_error(line: &str) -> Option<String> {
     let (_, command) = line.split_once("$ ").unwrap_or(("", line));
     let words: Vec<_> = command.strip_prefix("assize ")?.split_whitespace().collect();
-    let words =
-        words.split(|word| ["--", "#", "|", ">"].contains(word) || word.contains("$(")).next()?;
+    let words = words.split(|word| ["--", "#", "|", ">"].contains(word)).next()?;
     let is_name = |word: &&str| {
         word.chars().all(|character| character.is_ascii_lowercase() || character == '-')
     };
@@ -194,6 +193,20 @@ fn command_error(line: &str) -> Option<String> {
     options.find(|option| !known.contains(option)).map(|option| format!("no option `{option}`"))
 }
 
+/// Returns the commands inside each `$(...)` of a line, and the line without them.
+fn separate_commands(line: &str) -> Vec<String> {
+    let mut outer = line.to_owned();
+    let mut commands = Vec::new();
+    while let Some(start) = outer.rfind("$(") {
+        let end = outer[start..].find(')').map_or(outer.len(), |len| start + len + 1);
+        commands.push(outer[start + 2..end].trim_end_matches(')').into());
+        outer.replace_range(start..end, "VALUE");
+    }
+
+    commands.push(outer);
+    commands
+}
+
 #[test]
 fn commands_and_options_exist() {
     let mut errors = Vec::new();
@@ -203,8 +216,9 @@ fn commands_and_options_exist() {
         let found = code
             .iter()
             .flat_map(|line| line.split([';', '&']))
-            .filter_map(|line| Some((line, command_error(line.trim())?)));
-        errors.extend(found.map(|(line, error)| format!("{}: {error}: {line}", path.display())));
+            .flat_map(separate_commands)
+            .filter_map(|line| Some((command_error(line.trim())?, line)));
+        errors.extend(found.map(|(error, line)| format!("{}: {error}: {line}", path.display())));
     }
     assert!(errors.is_empty(), "{errors:#?}");
 }
