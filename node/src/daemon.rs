@@ -10,9 +10,11 @@
 //! * `reporting.rs` signs a member's results, and checks those of the others.
 //! * `reviewing.rs` examines each new set, if the machine is a member.
 //! * `seeding.rs` downloads the accepted archives, and evicts old ones.
+//! * `compressing.rs` prepares their compressed copies and patches.
 //! * `disputes.rs` notices disagreements.
 
 mod building;
+mod compressing;
 mod disputes;
 mod following;
 mod reporting;
@@ -30,10 +32,16 @@ use std::{
 use net::vitals::Vitals;
 use platform::files::{ChangeStamp, change_stamp};
 use store::Store;
-use tokio::{runtime::Handle, sync::watch, task::JoinSet, time::timeout};
+use tokio::{
+    runtime::Handle,
+    sync::watch,
+    task::JoinSet,
+    time::{sleep, timeout, timeout_at},
+};
 
 pub use self::{
     building::{BuildTask, Worked},
+    compressing::Backlog,
     disputes::DisputeMonitor,
     following::Follower,
     reporting::{ReportTask, Reported},
@@ -44,7 +52,7 @@ pub use self::{
 };
 use crate::machine::Machine;
 
-/// Interval at which an idle task looks for work.
+/// Minimum interval at which an idle task looks for work.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Interval at which an idle task takes a step although the [`Pulse`] has not changed.
@@ -102,6 +110,15 @@ impl Stop {
         // This end of the channel keeps it open, so waiting cannot fail.
         let _ = self.0.subscribe().wait_for(|is_requested| *is_requested).await;
     }
+
+    /// Returns `true` if the signal comes before `work` has ended.
+    async fn ends_before(&self, work: impl Future<Output = ()>) -> bool {
+        tokio::select! {
+            biased;
+            () = self.clone().requested() => true,
+            () = work => false,
+        }
+    }
 }
 
 /// The things whose change gives a task work.
@@ -151,7 +168,21 @@ impl Daemon {
             let mut pause = Duration::ZERO;
             let mut idle_at = None;
             let mut begun = Instant::now();
-            while runtime.block_on(timeout(pause, stop.clone().requested())).is_err() {
+            let mut changes = sensors.vitals.changes();
+            loop {
+                let sleeps = idle_at.is_some() && sensors.vitals.is_watching();
+                let quiet_end = tokio::time::Instant::from_std(begun + QUIET_PAUSE);
+                let rest = async {
+                    sleep(pause).await;
+                    if sleeps {
+                        let _ = timeout_at(quiet_end, changes.changed()).await;
+                    }
+                };
+                if runtime.block_on(stop.ends_before(rest)) {
+                    return;
+                }
+
+                changes.mark_unchanged();
                 let pulse = Some(sensors.pulse());
                 if pulse == idle_at && begun.elapsed() < QUIET_PAUSE {
                     continue;

@@ -1,6 +1,7 @@
 //! Does the work of a group's member.
 //!
 //! * `agenda.rs` orders the packages that lack the member's vote, and `builds.rs` builds them.
+//! * `patches.rs` prepares the patches for each finished package.
 //! * `reports.rs` signs the member's results, and checks those of the others.
 //! * `statements.rs` finds the acknowledgements and approvals that are due.
 //! * `set_review.rs` examines the sets that the member acknowledges. It compares each with the
@@ -14,6 +15,7 @@ pub mod builds;
 pub(crate) mod cataloguing;
 mod disk_space;
 pub(crate) mod inventory;
+mod patches;
 pub mod pushing;
 pub mod reports;
 pub mod set_review;

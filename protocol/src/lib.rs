@@ -44,6 +44,8 @@ pub mod action;
 #[doc(hidden)]
 pub mod capitals;
 pub mod compat;
+#[doc(hidden)]
+pub mod compressed;
 pub mod derivation;
 pub mod encode;
 pub mod evidence;

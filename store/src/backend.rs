@@ -51,6 +51,7 @@ pub(crate) struct LocalBackend {
     /// Attesters whose feeds or proofs have changed since the last call to
     /// [`crate::Store::take_changed_feeds`].
     pub(crate) changed_feeds: Mutex<BTreeSet<AttesterKey>>,
+    pub(crate) listener: Mutex<Option<Box<dyn Fn() + Send>>>,
     pub(crate) connections: Connections,
     /// The lock file, which this process has locked. Declared last so that it is dropped last.
     _lock: FileLock,
@@ -64,8 +65,16 @@ impl LocalBackend {
             journal,
             heads: Mutex::default(),
             changed_feeds: Mutex::default(),
+            listener: Mutex::default(),
             connections: Connections::default(),
             _lock: lock,
+        }
+    }
+
+    /// Calls the listener of [`crate::Store::on_change`].
+    pub(crate) fn announce_change(&self) {
+        if let Some(listener) = &*self.listener.lock().unwrap_or_else(PoisonError::into_inner) {
+            listener();
         }
     }
 
@@ -114,6 +123,7 @@ impl LocalBackend {
         self.journal.append(entries, |records| {
             indexed = self.with_buffered_index(|index| index.push(records))
         })?;
+        self.announce_change();
         indexed.map_err(RecordError::Unindexed)
     }
 

@@ -136,6 +136,15 @@ impl Store {
         }
     }
 
+    /// Calls `listener`, which must not block, after each change of the facts or the feeds. Returns
+    /// `false` if this process is a client, and so cannot know.
+    #[doc(hidden)]
+    pub fn on_change(&self, listener: impl Fn() + Send + 'static) -> bool {
+        let Backend::Local(local) = &self.backend else { return false };
+        *local.listener.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(listener));
+        true
+    }
+
     /// Returns a value that changes whenever a fact is added or removed, or `None` if there are no
     /// facts. Later lookups see at least the facts of this revision.
     pub fn revision(&self) -> Result<Option<[u8; 32]>, LookupError> {
@@ -417,6 +426,7 @@ impl Batch<'_> {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .insert(*attester);
+            self.local.announce_change();
         }
         if self.facts.is_empty() {
             return Ok(());
@@ -431,6 +441,7 @@ impl Batch<'_> {
                 let mut changed_feeds =
                     self.local.changed_feeds.lock().unwrap_or_else(PoisonError::into_inner);
                 changed_feeds.extend(self.facts.iter().filter_map(attester_of));
+                self.local.announce_change();
                 self.heads.extend(
                     self.additions
                         .into_iter()

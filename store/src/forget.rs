@@ -59,6 +59,7 @@ impl LocalBackend {
         heads.remove(attester);
         let mut changed = self.changed_feeds.lock().unwrap_or_else(PoisonError::into_inner);
         changed.insert(*attester);
+        self.announce_change();
         // This operation always rebuilds the index, so the rebuild is not worth reporting.
         notices.retain(|notice| !matches!(notice, Notice::IndexRebuilt { .. }));
         Ok(notices)

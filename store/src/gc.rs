@@ -189,6 +189,9 @@ impl Store {
         }
         let swept: BTreeSet<NarHash> = report.nars.iter().map(|nar| nar.hash).collect();
         self.sweep_logs(options, start, &swept, &mut report)?;
+        if !options.dry_run {
+            self.sweep_copies()?;
+        }
         report.temp = sweep_files(&self.home.tmp, options.dry_run, |_, metadata| {
             is_older(start, last_use(metadata), TEMP_AGE_MIN)
         })?;
@@ -228,7 +231,7 @@ impl Store {
             other => other.context("remove", &path)?,
         }
         RetentionMarks::new(&self.home.root).forget_step(hash);
-        self.remove_compressed_copy(hash);
+        self.remove_copies_of(hash);
         Ok(true)
     }
 

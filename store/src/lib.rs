@@ -38,7 +38,10 @@ mod bundle;
 mod check;
 mod client;
 mod client_error;
-mod compressed;
+#[doc(hidden)]
+pub mod compressed;
+#[doc(hidden)]
+pub mod compression;
 mod connections;
 mod conversion;
 #[doc(hidden)]

@@ -27,6 +27,8 @@ TYPES = {
     ".range": "piece-request",
     ".of": "piece-request",
     ".offer": "piece-response",
+    ".ask": "compressed-request",
+    ".reply": "compressed-response",
     ".rebuild": "rebuild-request",
 }
 CASES = {"roster": "roster", "policy": "policy-case", "verdict": "verdict-case"}

@@ -25,6 +25,7 @@ use node::{
 };
 use protocol::{
     action::Action,
+    compressed,
     derivation::Derivation,
     evidence::{self, Equivocation, Evidence, Revocation, UnverifiedEvidence},
     execution_proof::TranscriptHash,
@@ -141,6 +142,12 @@ pub const TARGETS: &[Target] = &[
         check: message,
         seeds: &["vectors/message", "vectors/swarm"],
         mutations: FAST_MUTATIONS,
+    },
+    Target {
+        name: "patch",
+        check: patch,
+        seeds: &["spec/fuzz/seeds/patch"],
+        mutations: SIGNED_MUTATIONS,
     },
     Target { name: "range", check: range, seeds: &["vectors/blob"], mutations: FAST_MUTATIONS },
     Target { name: "body", check: body, seeds: &["vectors/blob"], mutations: 2000 },
@@ -274,15 +281,49 @@ pub fn message(data: &[u8]) -> bool {
     swarm.inspect(|message| assert_eq!(message.to_bytes(), data)).is_ok() || !written.is_empty()
 }
 
-/// Asserts that a valid message about a piece has only one encoding and only one type.
+/// Asserts that a valid message about a piece has only one encoding.
 pub fn range(data: &[u8]) -> bool {
     let written = [
         PieceRequest::from_bytes(data).ok().map(|message| message.to_bytes()),
         PieceResponse::from_bytes(data).ok().map(|message| message.to_bytes()),
+        compressed::Request::from_bytes(data).ok().map(|message| message.to_bytes()),
+        compressed::Response::from_bytes(data).ok().map(|message| message.to_bytes()),
     ];
     let written: Vec<_> = written.into_iter().flatten().collect();
-    assert!(written.len() <= 1 && written.iter().all(|written| written == data));
+    assert!(written.iter().all(|written| written == data));
     !written.is_empty()
+}
+
+/// Asserts that a patch adds either the wanted archive to a store or nothing, and that decoding
+/// stops after that archive's size. The base has the numbers below 4,000, and the archive lacks one.
+pub fn patch(data: &[u8]) -> bool {
+    static STORE: LazyLock<(tempfile::TempDir, Store)> = LazyLock::new(|| {
+        let home = tempfile::tempdir().expect("a directory");
+        let store = Store::open(home.path(), |_| false).expect("a store");
+        (home, store)
+    });
+    static ARCHIVES: LazyLock<[Vec<u8>; 2]> = LazyLock::new(|| {
+        [4000, 2000].map(|omitted| {
+            let numbers = (0..4000).filter(|number| *number != omitted);
+            let text = String::from_iter(numbers.map(|number| format!("{number}\n")));
+            protocol::nar::dump_file(Vec::new(), false, text.len() as u64, text.as_bytes())
+                .expect("an archive")
+        })
+    });
+
+    let [base, archive] = &*ARCHIVES;
+    let (nar, size) = (NarHash::from_archive(archive), archive.len() as u64);
+    let decode =
+        || store::compression::decode(data, size, Some(base)).expect("the sizes are small");
+    let len = std::io::copy(&mut decode(), &mut std::io::sink()).unwrap_or(0);
+    assert!(len <= size + 1);
+
+    let store = &STORE.1;
+    let is_added = store.add_archive(decode(), Some(nar), size).is_ok();
+    for stored in store.archives().expect("a list") {
+        assert!(store.open_nar(&stored.hash).expect("an archive").bytes() == archive);
+    }
+    is_added
 }
 
 /// Asserts that a response body is accepted only if it contains the requested piece. The

@@ -61,7 +61,10 @@ impl Install {
         let Self { attributes, file, root, name, program, installing } = self;
         let explain = if file.is_none() { super::info::search_hint } else { CliError::from };
         let call = installing.building.for_programs(&context.call());
+        // Each opening of the store syncs its files several times.
+        let mut store = None;
         if file.is_none() && !attributes.iter().all(|name| is_release_file(name)) {
+            store = Some(context.machine.store()?);
             call.refresh(Depth::Reports)?;
         }
 
@@ -69,6 +72,7 @@ impl Install {
             .plan_install(&InstallRequest { attributes, file, root, name, program })
             .map_err(explain)?;
         let names: Vec<_> = plan.commands().map(|(name, _)| name.clone()).collect();
+        drop(store);
 
         let options = installing.approve(context, &plan)?;
         print_switch(context, &call.install(plan, &options)?)?;

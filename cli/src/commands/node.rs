@@ -168,8 +168,9 @@ impl Run {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let ran = runtime.block_on(async {
             let on_event = event_writer(&log);
-            let driver =
-                Driver::new(store.clone(), &config, &peers, own, on_event)?.with_builder(builder);
+            let driver = Driver::new(store.clone(), &config, &peers, own, on_event)?
+                .with_builder(builder)
+                .watching(context.machine.config_file().parent().map(Into::into));
             settings.relay_rate.inspect(|rate| driver.limit_relay(*rate));
             let dashboard = match self.no_dashboard {
                 true => None,

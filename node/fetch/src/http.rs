@@ -20,7 +20,7 @@ mod web;
 use std::{
     collections::{HashMap, hash_map::Entry},
     sync::{
-        Arc, Mutex,
+        Arc, LazyLock, Mutex, PoisonError,
         atomic::AtomicBool,
         mpsc::{self, SyncSender},
     },
@@ -29,7 +29,7 @@ use std::{
 
 use access::address::private_network;
 use ureq::{
-    Agent, Body, ProxyProtocol,
+    Agent, AsSendBody, Body, ProxyProtocol,
     http::{Method, Request, Response, Uri, header},
     tls::{RootCerts, TlsConfig},
     unversioned::{
@@ -78,8 +78,37 @@ pub(super) struct Client {
     stall_timeout: Duration,
     /// Maximum time to wait for a server that has sent `Retry-After`.
     pause_timeout: Duration,
-    /// The open connections, if the settings are final.
-    agents: Option<Arc<Mutex<HashMap<url::Origin, Agent>>>>,
+    /// `true` if the client uses [`AGENTS`], for which it must have the usual certificates.
+    shares_connections: bool,
+}
+
+/// The open connections. A command creates several clients, which differ in timeouts and logins.
+static AGENTS: LazyLock<Mutex<HashMap<Route, Agent>>> = LazyLock::new(Mutex::default);
+
+/// Maximum number of routes in [`AGENTS`]. Redirects can lead a node to any number of servers.
+const ROUTES_MAX: usize = 64;
+
+/// The facts that must be equal for two requests to share a connection.
+#[derive(PartialEq, Eq, Hash)]
+struct Route {
+    origin: url::Origin,
+    may_be_private: bool,
+    proxy: Option<Uri>,
+}
+
+fn shared_agent(
+    route: Route,
+    create: impl FnOnce() -> Result<Agent, FetchError>,
+) -> Result<Agent, FetchError> {
+    let mut agents = AGENTS.lock().unwrap_or_else(PoisonError::into_inner);
+    if agents.len() >= ROUTES_MAX && !agents.contains_key(&route) {
+        agents.clear();
+    }
+
+    Ok(match agents.entry(route) {
+        Entry::Occupied(known) => known.get().clone(),
+        Entry::Vacant(new) => new.insert(create()?).clone(),
+    })
 }
 
 /// Context of a fetch: its settings, its progress callback and its cancellation flag.
@@ -124,7 +153,7 @@ impl Client {
             unverified_hosts: Vec::new(),
             login: None,
             logins: Logins::default(),
-            agents: None,
+            shares_connections: false,
             pause_timeout: retry::WAIT_MAX,
             private_hosts: config.private_hosts.clone(),
             connect_timeout: config.connect_timeout,
@@ -191,18 +220,17 @@ impl Client {
             url.scheme() == "https"
                 || !matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https)
         };
+        let route = Route {
+            origin: url.origin(),
+            may_be_private,
+            proxy: proxy.as_ref().map(|proxy| proxy.uri().clone()),
+        };
         let (through, forwarder) = match proxy {
             Some(proxy) if tunnel(&proxy) => (Some(proxy), None),
             other => (None, other),
         };
         let create = || self.agent(url, through, forwarder.as_ref());
-        let agent = match self.agents.as_ref().and_then(|agents| agents.lock().ok()) {
-            Some(mut agents) => match agents.entry(url.origin()) {
-                Entry::Occupied(known) => known.get().clone(),
-                Entry::Vacant(new) => new.insert(create()?).clone(),
-            },
-            None => create()?,
-        };
+        let agent = if self.shares_connections { shared_agent(route, create)? } else { create()? };
         let mut request = Request::get(target(url, forwarder.as_ref()).map_err(failed)?)
             .method(&call.method)
             .header(header::ACCEPT, call.accept)
@@ -229,10 +257,27 @@ impl Client {
             request = request.header(*name, value);
         }
         let response = match &call.body {
-            Some(body) => request.body(&body[..]).map(|request| agent.run(request)),
-            None => request.body(()).map(|request| agent.run(request)),
+            Some(body) => request.body(&body[..]).map(|request| self.run(&agent, request)),
+            None => request.body(()).map(|request| self.run(&agent, request)),
         };
         response.map_err(|error| failed(error.into()))?.map_err(failed)
+    }
+
+    fn run(
+        &self,
+        agent: &Agent,
+        request: Request<impl AsSendBody>,
+    ) -> Result<Response<Body>, ureq::Error> {
+        let timeout = Some(self.stall_timeout);
+        let request = agent
+            .configure_request(request)
+            .timeout_resolve(Some(self.connect_timeout))
+            .timeout_connect(Some(self.connect_timeout))
+            .timeout_send_request(timeout)
+            .timeout_recv_response(timeout)
+            .timeout_per_read(timeout)
+            .timeout_per_write(timeout);
+        agent.run(request.build())
     }
 
     /// Returns `true` if a proxy can read a request, because it has no TLS.
@@ -251,7 +296,6 @@ impl Client {
             None if url.scheme() == "https" && !is_unverified => roots::usual()?,
             roots => roots.clone().unwrap_or(RootCerts::PlatformVerifier),
         };
-        let timeout = Some(self.stall_timeout);
         let tls = TlsConfig::builder().root_certs(roots).disable_verification(is_unverified);
         let config = Agent::config_builder()
             .http_status_as_error(false)
@@ -259,12 +303,6 @@ impl Client {
             .max_idle_connections_per_host(web::CONNECTIONS_MAX)
             .proxy(through)
             .tls_config(tls.build())
-            .timeout_resolve(Some(self.connect_timeout))
-            .timeout_connect(Some(self.connect_timeout))
-            .timeout_send_request(timeout)
-            .timeout_recv_response(timeout)
-            .timeout_per_read(timeout)
-            .timeout_per_write(timeout)
             .user_agent(concat!("assize/", env!("CARGO_PKG_VERSION")))
             .build();
         Ok(match forwarder {

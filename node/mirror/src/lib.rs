@@ -86,6 +86,10 @@ fn archive_path(nar: &NarHash) -> String {
     format!("archives/{}", bare(nar))
 }
 
+fn patch_path(nar: &NarHash, base: &NarHash) -> String {
+    format!("{}.from.{}.zst", archive_path(nar), bare(base))
+}
+
 fn action_path(action: &ActionId) -> String {
     format!("actions/{}", bare(action))
 }

@@ -2,14 +2,14 @@
 //! all pages to which it leads, so a push can stop at one that the mirror has.
 
 use protocol::{id::NarHash, output::Output};
-use store::Store;
+use store::{Store, compression};
 use trust::results::{
     Report, SignedResult,
     page::{self, NewPages},
     table::{DEPTH_MAX, Page},
 };
 
-use crate::{Destination, PushError, archive_path, push::ZSTD_LEVEL};
+use crate::{Destination, PushError, archive_path, push};
 
 pub struct PagePush<'p> {
     pub to: &'p Destination,
@@ -72,8 +72,10 @@ impl PagePush<'_> {
     }
 
     fn write(&self, nar: &NarHash, archive: &[u8]) -> Result<(), PushError> {
-        let content = zstd::bulk::compress(archive, ZSTD_LEVEL)
-            .map_err(|error| PushError::Io(path(nar), error))?;
+        push::patches(self.to, self.store, nar)?;
+
+        let content =
+            compression::compress_well(archive).map_err(|error| PushError::Io(path(nar), error))?;
         self.to.create(&path(nar), &content)
     }
 }

@@ -1,7 +1,11 @@
 //! Writes a mirror (SPEC §25.1). Call the functions in their order, so that a reader finds
 //! everything that it learns about. Nothing is deleted or shortened.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::{self, Read as _},
+};
 
 use attest::feed_checkpoint::TAIL_ENTRIES_MAX;
 use local::cache::Cache;
@@ -10,7 +14,7 @@ use protocol::{
     id::NarHash,
     key::AttesterKey,
 };
-use store::Store;
+use store::{LookupError, Store, compressed::Form, compression};
 use trust::{
     group::{Chain, Document},
     results,
@@ -19,11 +23,8 @@ use trust::{
 use crate::{
     Destination, HEADS, PART_BYTES, PushError, archive_path, document_path,
     feed_file::{FeedFile, Tip, encode, essential, tip},
-    feed_path, in_parallel, index, index_path, segment_path, segments,
+    feed_path, in_parallel, index, index_path, patch_path, segment_path, segments,
 };
-
-/// An archive is compressed once, and downloaded often.
-pub(crate) const ZSTD_LEVEL: i32 = 9;
 
 /// Maximum number of archives that are in memory at once.
 const THREADS_MAX: usize = 4;
@@ -42,6 +43,8 @@ pub fn archives_or_parts(
     splits: bool,
 ) -> Result<Vec<u64>, PushError> {
     let write = |nar: &NarHash| {
+        patches(to, store, nar)?;
+
         let path = archive_path(nar) + ".zst";
         if !store.is_shared_nar(nar)
             || !store.contains(nar)
@@ -52,7 +55,7 @@ pub fn archives_or_parts(
         }
         // A file on a mirror is never replaced.
         store.rehash_nar(nar)?;
-        let content = zstd::bulk::compress(store.open_nar(nar)?.bytes(), ZSTD_LEVEL);
+        let content = compressed(store, nar, store.open_nar(nar)?.bytes());
         let content = content.map_err(|error| PushError::Io(path.clone(), error))?;
         let size = PART_BYTES as usize;
         if !splits || content.len() <= size {
@@ -66,6 +69,36 @@ pub fn archives_or_parts(
         Ok(Some(content.len() as u64))
     };
     in_parallel(nars, THREADS_MAX, write).into_iter().filter_map(Result::transpose).collect()
+}
+
+/// Returns the store's copy of an archive if it is intact, and otherwise compresses the archive.
+fn compressed(store: &Store, nar: &NarHash, archive: &[u8]) -> io::Result<Vec<u8>> {
+    if let Some(copy) = store.compressed_copy(nar, Form::Best).map(read_all).transpose()?
+        && zstd::bulk::decompress(&copy, archive.len()).is_ok_and(|decoded| decoded == archive)
+    {
+        return Ok(copy);
+    }
+    compression::compress_well(archive)
+}
+
+fn read_all(mut file: File) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Writes the patches that the store has prepared for an archive.
+pub(crate) fn patches(to: &Destination, store: &Store, nar: &NarHash) -> Result<(), PushError> {
+    for base in store.patch_bases(nar).map_err(LookupError::from)? {
+        let path = patch_path(nar, &base);
+        if let Some(patch) = store.compressed_copy(nar, Form::Patch { base })
+            && !to.exists(&path)?
+        {
+            let content = read_all(patch).map_err(|error| PushError::Io(path.clone(), error))?;
+            to.create(&path, &content)?;
+        }
+    }
+    Ok(())
 }
 
 pub fn documents(to: &Destination, chain: &Chain) -> Result<(), PushError> {

@@ -14,28 +14,18 @@ use std::{
 
 use attest::{group::GroupFile, outline::Outline, sharing};
 use local::cache::Cache;
-use platform::files::free_space;
 use protocol::{
     evidence::{Evidence, MAGIC},
     id::{ActionId, NarHash},
     key::AttesterKey,
     message::Response,
 };
-use store::Store;
+use store::{Store, compressed::Form};
 use tracing::debug;
 
 pub use self::{content::Content, readers::Readers};
 use self::{content::Draft, readers::KnownReaders};
 use crate::{HEADS, feed_file::encode, index, segments};
-
-/// The first client waits for the compression, so speed matters more than in a push.
-const ZSTD_LEVEL: i32 = 3;
-
-/// Maximum number of requests that wait for a compression.
-const COMPRESSIONS_WAITING_MAX: usize = 32;
-
-/// Minimum free space that a compressed copy leaves, in bytes.
-const FREE_BYTES_MIN: u64 = 2 << 30;
 
 /// Maximum age of a file that is served again. A new statement ends it at once, but the store's
 /// revision does not cover signed heads.
@@ -52,7 +42,6 @@ pub struct Served {
     /// Every command waits for `heads`, so that file does not wait for the feeds.
     making_heads: Mutex<()>,
     making_others: Mutex<()>,
-    compressing: Arc<Mutex<()>>,
 }
 
 /// A file that has been made from the feeds.
@@ -74,6 +63,7 @@ pub enum MirrorFile {
     Action(ActionId),
     Archive(NarHash),
     CompressedArchive(NarHash),
+    Patch { nar: NarHash, base: NarHash },
 }
 
 impl MirrorFile {
@@ -96,6 +86,10 @@ impl MirrorFile {
             ("actions", None) => Self::Action(format!("act:{name}").parse().ok()?),
             ("archives", None) => Self::Archive(nar()?),
             ("archives", Some("zst")) => Self::CompressedArchive(nar()?),
+            ("archives", Some(suffix)) => {
+                let base = suffix.strip_prefix("from.")?.strip_suffix(".zst")?;
+                Self::Patch { nar: nar()?, base: format!("nar:{base}").parse().ok()? }
+            }
             _ => return None,
         })
     }
@@ -114,7 +108,6 @@ impl Served {
             made: Mutex::default(),
             making_heads: Mutex::default(),
             making_others: Mutex::default(),
-            compressing: Arc::default(),
         }
     }
 
@@ -128,6 +121,9 @@ impl Served {
         let on_disk = match file {
             MirrorFile::Archive(nar) => self.archive(&nar),
             MirrorFile::CompressedArchive(nar) => self.compressed_archive(&nar),
+            MirrorFile::Patch { nar, base } => {
+                self.store.compressed_copy(&nar, Form::Patch { base })
+            }
             MirrorFile::Heads => return self.reuse_or_make(file, &self.making_heads),
             _ => return self.reuse_or_make(file, &self.making_others),
         };
@@ -144,27 +140,10 @@ impl Served {
     /// Also returns `None` if the node lacks the time or the room for a new copy. Clients then take
     /// the plain archive.
     fn compressed_archive(&self, nar: &NarHash) -> Option<File> {
-        let size = self.archive(nar)?.metadata().ok()?.len();
-        if let Some(copy) = self.store.compressed_copy(nar) {
-            return Some(copy);
-        }
-
-        // Each request that waits holds a further reference.
-        let turns = self.compressing.clone();
-        if Arc::strong_count(&turns) > 1 + COMPRESSIONS_WAITING_MAX {
-            return None;
-        }
-        let _turn = lock(&turns);
-
-        let has_room =
-            free_space(self.store.home()).is_none_or(|free| free >= size + FREE_BYTES_MIN);
-        if has_room && self.store.compressed_copy(nar).is_none() {
-            let compress = |from, to: &mut File| zstd::stream::copy_encode(from, to, ZSTD_LEVEL);
-            if let Err(error) = self.store.add_compressed_copy(nar, compress) {
-                debug!(%nar, %error, "cannot compress an archive");
-            }
-        }
-        self.store.compressed_copy(nar)
+        self.store.compressed_on_demand(nar).unwrap_or_else(|error| {
+            debug!(%nar, %error, "cannot compress an archive");
+            None
+        })
     }
 
     fn reuse_or_make(
@@ -208,7 +187,9 @@ impl Served {
         let Self { store, cache, .. } = self;
         let bytes = match &file {
             MirrorFile::Feed(key) => return self.write_feed(key, to),
-            MirrorFile::Archive(_) | MirrorFile::CompressedArchive(_) => None,
+            MirrorFile::Archive(_)
+            | MirrorFile::CompressedArchive(_)
+            | MirrorFile::Patch { .. } => None,
             MirrorFile::Action(id) => sharing::shared_action(store, id)?
                 .map(|known| Response::Action(known.into()).to_bytes()),
             MirrorFile::Heads => {

@@ -157,7 +157,13 @@ impl Behaviour {
             identify: identify::Behaviour::new(identify),
             ping: ping::Behaviour::new(ping::Config::new().with_timeout(PING_TIMEOUT)),
             mdns: mdns.into(),
-            streams: streams::Behaviour::new(vec![BLOB, QUERY, crate::EXECUTE, crate::SWARM]),
+            streams: streams::Behaviour::new(vec![
+                BLOB,
+                QUERY,
+                crate::COMPRESSED,
+                crate::EXECUTE,
+                crate::SWARM,
+            ]),
         })
     }
 }

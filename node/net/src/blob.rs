@@ -17,7 +17,7 @@
 use std::{
     collections::VecDeque,
     fs::File,
-    io,
+    io::{self, Read as _, Write as _},
     ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -35,9 +35,10 @@ use platform::files::Positioned as _;
 use protocol::{
     id::NarHash,
     limits::{GROUP_BYTES, PIECE_BODY_BYTES_MAX, PIECE_BYTES},
-    message::PieceRequest,
+    message::{PieceRequest, piece_count},
+    output::Output,
 };
-use store::Store;
+use store::{Store, compressed::Form, compression};
 
 const _: () = assert!(PIECE_BYTES.is_multiple_of(GROUP_BYTES));
 
@@ -49,13 +50,6 @@ const _: () = assert!(GROUP.bytes() as u64 == GROUP_BYTES);
 /// archive.
 const TREES_MAX: usize = 64;
 const TREE_BYTES_MAX: usize = 64 << 20;
-
-/// The zstd compression level. Good compression is worth the CPU time, because on a slow
-/// connection it saves more than a tenth of a second for each piece.
-const COMPRESSION_LEVEL: i32 = 3;
-
-/// Pieces are sent compressed only if that saves at least 1/8 of their size.
-const SAVING_DIVISOR: usize = 8;
 
 /// The hash trees of recently requested archives.
 #[derive(Default)]
@@ -98,6 +92,10 @@ impl TreeCache {
     /// Returns the body of a piece, or `None` if the archive is missing, is corrupted, or does not
     /// have the requested size.
     pub(crate) fn piece(&self, store: &Store, request: &PieceRequest) -> Option<Body> {
+        if let Some(body) = prepared_piece(store, request) {
+            return Some(body);
+        }
+
         let file = File::open(store.nar_path(&request.nar)).ok()?;
         let Some(tree) = self.tree(&file, &request.nar) else {
             self.examine(store, &request.nar);
@@ -175,6 +173,41 @@ impl TreeCache {
     }
 }
 
+/// Compresses the pieces of a shared archive well, so that no request has to.
+#[doc(hidden)]
+pub fn prepare_pieces(
+    store: &Store,
+    Output { nar, size }: Output,
+    is_stopped: impl Fn() -> bool,
+) -> io::Result<()> {
+    let trees = TreeCache::default();
+    for piece in (0..piece_count(size)).take_while(|_| !is_stopped()) {
+        store.prepare_copy(&nar, Form::Piece(piece), |_, to| {
+            let plain = trees.piece(store, &PieceRequest { nar, size, piece, zstd: false });
+            let plain = plain.ok_or_else(|| io::Error::other("the archive is damaged"))?.bytes;
+
+            let short = compression::compress_well(&plain)?;
+            if compression::is_worthwhile(short.len(), plain.len()) {
+                to.write_all(&short)?;
+            }
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+/// Returns a body from [`prepare_pieces`], unless the disk has damaged it.
+fn prepared_piece(store: &Store, request: &PieceRequest) -> Option<Body> {
+    if !request.zstd {
+        return None;
+    }
+
+    let copy = store.compressed_copy(&request.nar, Form::Piece(request.piece))?;
+    let mut body = Body { zstd: true, bytes: Vec::new() };
+    copy.take(PIECE_BODY_BYTES_MAX).read_to_end(&mut body.bytes).ok()?;
+    verify(request, body.clone()).map(|_| body)
+}
+
 /// Returns the body of a piece. `file` is the archive, which need not have the other pieces.
 pub(crate) fn assemble(request: &PieceRequest, file: &File, proof: &Proof) -> Option<Body> {
     Some(compress(request, interleave(request, file, proof)?))
@@ -204,8 +237,8 @@ fn interleave(request: &PieceRequest, file: &File, proof: &Proof) -> Option<Vec<
 
 fn compress(request: &PieceRequest, bytes: Vec<u8>) -> Body {
     if request.zstd
-        && let Ok(short) = zstd::bulk::compress(&bytes, COMPRESSION_LEVEL)
-        && short.len() < bytes.len() - bytes.len() / SAVING_DIVISOR
+        && let Ok(short) = zstd::bulk::compress(&bytes, compression::QUICK_LEVEL)
+        && compression::is_worthwhile(short.len(), bytes.len())
     {
         return Body { zstd: true, bytes: short };
     }
@@ -335,7 +368,7 @@ fn chunks(request: &PieceRequest) -> ChunkRanges {
 
 #[cfg(test)]
 mod tests {
-    use protocol::{message::piece_count, nar};
+    use protocol::nar;
 
     use super::*;
 
@@ -452,6 +485,26 @@ mod tests {
         let (_home, store, nar) = store_with(&bytes);
         let request = PieceRequest { nar, size: bytes.len() as u64, piece: 0, zstd: true };
         assert!(!trees.piece(&store, &request).unwrap().zstd);
+    }
+
+    #[test]
+    fn prepared_piece_is_shorter_and_is_not_sent_after_a_damage() {
+        let text = String::from_iter((0..200_000).map(|number| format!("{}\n", number * 7)));
+        let bytes = nar::dump_file(Vec::new(), false, text.len() as u64, text.as_bytes()).unwrap();
+        let (home, store, nar) = store_with(&bytes);
+        store.share(None, [&nar]).unwrap();
+        let size = bytes.len() as u64;
+        let request = PieceRequest { nar, size, piece: 1, zstd: true };
+        let body = || TreeCache::default().piece(&store, &request).unwrap();
+        let quick = body();
+
+        prepare_pieces(&store, Output { nar, size }, || false).unwrap();
+        assert!(body().bytes.len() < quick.bytes.len());
+        assert!(read(&request, body()).unwrap() == bytes[PIECE_BYTES as usize..]);
+
+        let copies = home.path().join("compressed").join(nar.to_string().replace(':', "-"));
+        std::fs::rename(copies.join("piece-0"), copies.join("piece-1")).unwrap();
+        assert_eq!(body(), quick);
     }
 
     #[test]

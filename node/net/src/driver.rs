@@ -6,6 +6,7 @@
 //! ```
 //!
 //! * `swarm_events.rs`, `task_events.rs`, `commands.rs`, `polling.rs`: the sources of inputs.
+//! * `waking.rs`: decides when `polling.rs` runs.
 //! * `effects.rs`: carries out the effects.
 //! * `status.rs`: the status of the node, and the events that it logs.
 //! * `kept.rs`: gives the replicator access to the store.
@@ -15,6 +16,7 @@
 //! * `group.rs`: the versions of the store's group, and its readers.
 //! * `tails.rs`: the ends of long feeds, for a user who needs no old votes.
 //! * `transfers.rs`, `blobs.rs`, `uploads.rs`: download and upload archives.
+//! * `compressed.rs`: small archives and patches, which need no pieces.
 //! * `dials.rs`, `connections.rs`: the known nodes, and the connected ones.
 //! * `reach.rs`: this node's addresses and relays.
 //! * `table.rs`: the providers of archives.
@@ -28,6 +30,7 @@
 
 mod blobs;
 mod commands;
+mod compressed;
 mod connections;
 mod dials;
 mod effects;
@@ -51,10 +54,12 @@ mod task_events;
 mod transfers;
 mod unknown;
 mod uploads;
+mod waking;
 
 use std::{
     collections::{BTreeMap, HashMap},
     io,
+    path::PathBuf,
     sync::{Arc, atomic::AtomicBool},
     time::{Duration, Instant},
 };
@@ -69,6 +74,7 @@ use protocol::{
     id::NarHash,
     key::{AttesterKey, SigningKey},
     message::{Request, Response},
+    output::Output,
     rebuild_request::RebuildRequest,
     swarm::Message,
     time::Time,
@@ -98,6 +104,7 @@ use self::{
     table::Table,
     unknown::UnknownFeeds,
     uploads::UploadLimit,
+    waking::Schedule,
 };
 use crate::{
     Behaviour, NetError,
@@ -128,9 +135,6 @@ const REFUSALS_MAX: usize = 64;
 
 /// Timeout for reading a request from a peer, and for writing a response.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Interval at which the store, the roster and the list of peers are checked for changes.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Maximum time for which a member's node delays its end until a peer has its last votes.
 #[doc(hidden)]
@@ -237,6 +241,7 @@ pub struct Driver {
     own: Option<AttesterKey>,
     on_event: Box<dyn FnMut(NodeEvent) + Send>,
     builder: Option<execute::Handler>,
+    further_directory: Option<PathBuf>,
 }
 
 /// The tasks that one class of peers may have running.
@@ -299,6 +304,11 @@ enum Event {
         task: u64,
         nar: NarHash,
         result: PieceResult,
+    },
+    CompressedEnded {
+        peer: PeerId,
+        archive: Output,
+        bytes: Option<u64>,
     },
     ArchiveAdded {
         nar: NarHash,
@@ -405,6 +415,7 @@ impl Driver {
             own,
             on_event: Box::new(on_event),
             builder: None,
+            further_directory: None,
         };
         driver.read_peers()?;
         driver.replicator.shuffle(random()?);
@@ -426,8 +437,8 @@ impl Driver {
     /// Runs the node until it receives [`Command::Stop`], or until all command senders have been
     /// dropped.
     pub async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
-        let mut poll = time::interval(POLL_INTERVAL);
-        poll.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
+        let mut changes = self.vitals.changes();
+        let mut schedule = Schedule::new(self.watch_changes(), Instant::now());
         // The time until which a node that has been stopped waits for its peers.
         let mut farewell = None;
         while farewell.is_none_or(|end| Instant::now() < end && self.has_undelivered_votes()) {
@@ -437,6 +448,10 @@ impl Driver {
             };
             tokio::select! {
                 event = self.panics.next_event(&mut self.swarm) => match event {
+                    Ok(event) if waking::is_routine(&event) => {
+                        self.on_swarm_event(event);
+                        continue;
+                    }
                     Ok(event) => self.on_swarm_event(event),
                     Err(cause) => self.restart_network(&cause),
                 },
@@ -448,9 +463,15 @@ impl Driver {
                     }
                     Some(command) => self.on_command(command),
                 },
-                _ = poll.tick() => self.poll_files(),
+                Ok(()) = changes.changed() => {}
+                () = time::sleep_until(schedule.due().into()) => {
+                    self.poll_files();
+                    schedule.polled(Instant::now(), self.has_unfinished_work());
+                    continue;
+                }
                 () = time::sleep_until(wake.into()) => self.input(Input::Tick),
             }
+            schedule.hurry();
         }
         self.dials.save(self.store.home());
         self.close_all().await;

@@ -52,6 +52,11 @@ impl Handle {
         self.ask(Query::Holdings(nars)).await
     }
 
+    /// Lets the next download of an archive ask for the patch from `base`.
+    pub async fn suggest_base(&self, nar: NarHash, base: NarHash) {
+        self.ask(Query::Base { nar, base }).await
+    }
+
     /// Returns the reason why a recent download has failed, unless no node has the archive.
     pub async fn shortage(&self, nar: NarHash) -> Option<Shortage> {
         self.ask(Query::Shortage(nar)).await

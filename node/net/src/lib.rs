@@ -59,7 +59,7 @@ pub mod vitals;
 use std::time::Duration;
 
 pub use libp2p::{Multiaddr, PeerId};
-use libp2p::{StreamProtocol, Swarm, SwarmBuilder, noise, yamux};
+use libp2p::{StreamProtocol, Swarm, SwarmBuilder, core::upgrade::Version, noise, yamux};
 use protocol::{key::SigningKey, message};
 use serde::Deserialize;
 
@@ -84,6 +84,9 @@ pub(crate) const QUERY: StreamProtocol = StreamProtocol::new(message::QUERY_PROT
 
 /// Stream protocol for pieces of archives.
 pub(crate) const BLOB: StreamProtocol = StreamProtocol::new(message::BLOB_PROTOCOL);
+
+/// Stream protocol for small archives and patches.
+pub(crate) const COMPRESSED: StreamProtocol = StreamProtocol::new(protocol::compressed::PROTOCOL);
 
 /// Stream protocol for greetings, holdings and the versions of a group.
 pub(crate) const SWARM: StreamProtocol = StreamProtocol::new(protocol::swarm::PROTOCOL);
@@ -199,6 +202,8 @@ pub(crate) fn idle_swarm(
         .map_err(|error| failed(&error))?
         .with_swarm_config(|_| {
             libp2p::swarm::Config::with_executor(tasks)
+                // A request need not wait until the peer has confirmed its protocol.
+                .with_substream_upgrade_protocol_override(Version::V1Lazy)
                 .with_idle_connection_timeout(IDLE_TIMEOUT)
                 .with_max_negotiating_inbound_streams(NEGOTIATING_STREAMS_MAX)
         })

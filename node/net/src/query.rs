@@ -22,6 +22,11 @@ pub(crate) enum Query {
     /// Asks the nodes of the group which of these archives they have.
     Holdings(BTreeSet<NarHash>),
     Shortage(NarHash),
+    /// Lets the next download of `nar` ask for a patch.
+    Base {
+        nar: NarHash,
+        base: NarHash,
+    },
 }
 
 /// The peers of a node that have joined its group.

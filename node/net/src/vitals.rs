@@ -5,6 +5,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use tokio::sync::watch;
+
 /// A lasting error of libp2p.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
@@ -21,11 +23,15 @@ pub enum Fault {
 }
 
 #[derive(Clone, Default)]
-pub struct Vitals(Arc<Mutex<State>>);
+pub struct Vitals {
+    state: Arc<Mutex<State>>,
+    changes: watch::Sender<()>,
+}
 
 #[derive(Default)]
 struct State {
     news: u64,
+    is_watching: bool,
     faults: BTreeMap<Fault, String>,
 }
 
@@ -37,6 +43,25 @@ impl Vitals {
 
     pub fn add_news(&self) {
         self.state().news += 1;
+        self.wake();
+    }
+
+    /// Returns a channel that signals news, and changes of the store or of its files.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Returns `false` if [`Vitals::changes`] misses the changes of files.
+    pub fn is_watching(&self) -> bool {
+        self.state().is_watching
+    }
+
+    pub(crate) fn set_watching(&self, is_watching: bool) {
+        self.state().is_watching = is_watching;
+    }
+
+    pub(crate) fn wake(&self) {
+        self.changes.send_replace(());
     }
 
     /// Returns the current faults, each with libp2p's first message about it.
@@ -56,6 +81,6 @@ impl Vitals {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -21,6 +21,7 @@ use trust::group::Document;
 
 use self::room::Room;
 use super::{
+    Backlog,
     retry::Retry,
     roles::{FREE_BYTES_MIN, Roles},
 };
@@ -58,6 +59,7 @@ const BLOCKED_MAX: Duration = Duration::from_hours(2);
 
 #[derive(Default)]
 pub struct Seeder {
+    pub backlog: Backlog,
     inventory: Inventory,
     /// The archives that users need.
     needed: BTreeSet<NarHash>,
@@ -105,6 +107,8 @@ pub struct Seeded {
     pub overdue: Vec<String>,
     /// `true` if further packages wait for their evaluation.
     pub has_more: bool,
+    /// `true` if the [`Backlog`] has grown.
+    pub has_new_backlog: bool,
 }
 
 impl Seeder {
@@ -174,6 +178,7 @@ impl Seeder {
             is_blocked: self.blocked_since.is_some_and(|since| since.elapsed() > BLOCKED_MAX),
             unavailable: self.failed.keys().filter(|nar| self.needed.contains(nar)).count(),
             has_more: self.inventory.has_more,
+            has_new_backlog: self.backlog.update(store, &sets),
             overdue: overdue.map(|package| package.attribute.clone()).collect(),
         };
 

@@ -23,6 +23,8 @@ pub(crate) struct Request {
     /// `true` if the call builds, seeds or reports for the group. Each user then applies the rule
     /// that they have agreed to, so this machine's does not matter.
     pub(crate) is_for_others: bool,
+    /// `true` if the call will download each package that it looks up.
+    pub(crate) is_installing: bool,
     /// A further voter and mirror, for one package.
     pub(crate) author: Option<AuthorLink>,
     pub(crate) authorship: Authorship,

@@ -168,6 +168,7 @@ impl Tables {
             Ok(accepted) => {
                 return Ok(Finding::Known(Package {
                     is_accepted: true,
+                    details: accepted.supports.first().map(|support| support.entry.details),
                     is_voted,
                     ..package(attribute, &accepted.details)
                 }));

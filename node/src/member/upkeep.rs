@@ -36,6 +36,8 @@ pub(crate) struct Package {
     pub(crate) outputs: Vec<Output>,
     pub(crate) sources: Vec<Output>,
     pub(crate) steps: Vec<NarHash>,
+    /// The page with the details, if signed results accept the package.
+    pub(crate) details: Option<Output>,
     pub(crate) is_accepted: bool,
     /// `true` if this machine has voted on every step.
     pub(crate) is_voted: bool,

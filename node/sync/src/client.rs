@@ -57,6 +57,8 @@ pub struct Terms {
     /// `true` if a set needs no acknowledgements, because the machine builds it from its source or
     /// for others.
     pub takes_due_set: bool,
+    /// `true` if the caller will download each package that it looks up.
+    pub is_installing: bool,
     pub author: Option<Author>,
     /// The keys from files that have signed this store's builds.
     pub own_signers: BTreeSet<AttesterKey>,

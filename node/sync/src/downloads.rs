@@ -32,6 +32,10 @@ impl GroupClient {
         wanted: &BTreeMap<NarHash, u64>,
         progress: impl Fn(u64, u64),
     ) -> Result<Result<(), SubstituteError>> {
+        if wanted.is_empty() {
+            return Ok(Ok(()));
+        }
+
         let connection = self.connect_for_downloads(store)?;
         let suppliers = self.suppliers(store, connection.node.as_ref())?;
         self.block_on(suppliers.download(wanted, progress))
@@ -48,7 +52,11 @@ impl GroupClient {
     pub fn suppliers(&self, store: &Arc<Store>, node: Option<&NodeClient>) -> Result<Suppliers> {
         let mut suppliers = Suppliers(Vec::new());
         if let Some(node) = node {
-            let peers = Explained { node: node.clone(), handle: self.peers.handle() };
+            let peers = Explained {
+                node: node.clone(),
+                handle: self.peers.handle(),
+                bases: self.state.bases.clone(),
+            };
             suppliers.0.push(Arc::new(peers));
         }
 

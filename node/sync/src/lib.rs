@@ -11,6 +11,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr, clippy::exit)]
 
 mod agreement;
+mod bases;
 #[doc(hidden)]
 pub mod catalogue;
 mod checkpoints;

@@ -19,7 +19,7 @@ const HEAD_START: Duration = Duration::from_secs(1);
 const NODES_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval at which those nodes are asked.
-const NODES_INTERVAL: Duration = Duration::from_millis(100);
+const NODES_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The version that a link names, and the mirror that has supplied it.
 struct Opened {

@@ -15,7 +15,7 @@ use crate::{Connection, GroupClient, Result};
 
 /// The pages that a client can get. An offline client has only those on this machine.
 pub struct PageStore {
-    client: GroupClient,
+    pub(crate) client: GroupClient,
     pub store: Arc<Store>,
     /// Keeps a temporary node running from the first download on.
     connection: OnceCell<Connection>,
@@ -136,7 +136,7 @@ impl PageStore {
     }
 
     /// A page that does not arrive counts as withheld, whatever the cause.
-    fn download(&self, pages: impl IntoIterator<Item = Output>) {
+    pub(crate) fn download(&self, pages: impl IntoIterator<Item = Output>) {
         let mut missing = BTreeMap::new();
         for page in pages {
             if page.size <= page::BYTES_MAX && !self.store.contains(&page.nar) {

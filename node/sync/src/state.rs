@@ -1,11 +1,15 @@
 //! Remembers a client's last refresh, with its depth and its silent sources.
 
 use std::{
+    collections::BTreeSet,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Instant,
 };
 
 use mirror::{Address, Fault, LightFeeds, Mirrors};
+use protocol::id::NarHash;
+
+use crate::bases::Bases;
 
 /// The part of the members' feeds that a client downloads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +35,12 @@ pub enum Patience {
 
 /// The last refresh of a group. All clones share it.
 #[derive(Clone, Default)]
-pub struct SyncState(Arc<Mutex<Option<LastRefresh>>>);
+pub struct SyncState {
+    last: Arc<Mutex<Option<LastRefresh>>>,
+    pub(crate) bases: Bases,
+    /// The archives that have been requested together with their details.
+    pub(crate) early: Arc<Mutex<BTreeSet<NarHash>>>,
+}
 
 /// The sources that a refresh has asked, and their answers.
 #[derive(Clone)]
@@ -69,12 +78,17 @@ pub enum Unreached {
 }
 
 impl SyncState {
+    /// Returns `true` once for an archive that was downloaded before anyone could show progress.
+    pub fn take_early(&self, nar: &NarHash) -> bool {
+        lock(&self.early).remove(nar)
+    }
+
     pub fn last(&self) -> Option<LastRefresh> {
-        lock(&self.0).clone()
+        lock(&self.last).clone()
     }
 
     pub(crate) fn set(&self, last: Option<LastRefresh>) {
-        *lock(&self.0) = last;
+        *lock(&self.last) = last;
     }
 }
 

@@ -21,6 +21,8 @@ use protocol::{id::NarHash, limits::PIECE_BYTES, output::Output, sri::Sri};
 use replication::DownloadError;
 use store::{IngestError, Store};
 
+use crate::bases::Bases;
+
 /// Maximum number of concurrent downloads.
 #[doc(hidden)]
 pub const DOWNLOADS_MAX: usize = 8;
@@ -79,6 +81,7 @@ impl Supplier for NodeClient {
 pub(crate) struct Explained {
     pub(crate) node: NodeClient,
     pub(crate) handle: Handle,
+    pub(crate) bases: Bases,
 }
 
 impl Supplier for Explained {
@@ -88,6 +91,10 @@ impl Supplier for Explained {
 
     fn archive<'s>(&'s self, archive: Output, progress: Progress<'s>) -> BoxFuture<'s, Downloaded> {
         Box::pin(async move {
+            if let Some(base) = self.bases.get(&archive.nar) {
+                self.handle.suggest_base(archive.nar, base).await;
+            }
+
             let result = self.node.archive(archive, progress).await?;
             if result == Err(DownloadError::NotFound)
                 && let Some(shortage) = self.handle.shortage(archive.nar).await
@@ -108,12 +115,13 @@ pub(crate) struct Mirrored {
     pub(crate) store: Arc<Store>,
     pub(crate) cache: Cache,
     pub(crate) wanted: Wanted,
+    pub(crate) bases: Bases,
 }
 
 impl Mirrored {
     /// Adds new statements to the store. With `is_brief`, skips long feeds, and returns their ends.
     pub(crate) async fn update(&self, is_brief: bool) -> Result<Vec<Tail>, UpdateError> {
-        let Self { mirrors, store, cache, wanted } = self.clone();
+        let Self { mirrors, store, cache, wanted, .. } = self.clone();
         Ok(on_thread(move || mirrors.update_or_skip(&store, &cache, wanted, is_brief)).await?)
     }
 }
@@ -125,7 +133,7 @@ impl Supplier for Mirrored {
 
     fn archive<'s>(&'s self, archive: Output, progress: Progress<'s>) -> BoxFuture<'s, Downloaded> {
         let archives = MirrorArchives { mirrors: self.mirrors.clone(), store: self.store.clone() };
-        Box::pin(async move { archives.archive(archive, progress).await })
+        Box::pin(archives.download(archive, self.bases.get(&archive.nar), progress))
     }
 }
 
@@ -143,21 +151,38 @@ impl Supplier for MirrorArchives {
     }
 
     fn archive<'s>(&'s self, archive: Output, progress: Progress<'s>) -> BoxFuture<'s, Downloaded> {
-        let Self { mirrors, store } = self.clone();
+        Box::pin(self.clone().download(archive, None, progress))
+    }
+}
+
+impl MirrorArchives {
+    async fn download(
+        self,
+        archive: Output,
+        base: Option<NarHash>,
+        progress: Progress<'_>,
+    ) -> Downloaded {
+        let Self { mirrors, store } = self;
         let (sender, mut bytes) = tokio::sync::watch::channel(0);
-        let work =
-            on_thread(move || mirrors.archive(&store, archive, &|done| _ = sender.send(done)));
-        Box::pin(async move {
-            let forward = async {
-                while bytes.changed().await.is_ok() {
-                    progress(*bytes.borrow_and_update());
-                }
-            };
-            Ok(match tokio::join!(work, forward).0 {
-                Ok(true) => Ok(()),
-                Ok(false) => Err(DownloadError::NotFound),
-                Err(_) => Err(DownloadError::Disk),
-            })
+        let work = on_thread(move || {
+            let progress = |done| _ = sender.send(done);
+            if let Some(base) = base
+                && mirrors.patch(&store, archive, &base, &progress)?
+            {
+                return Ok(true);
+            }
+            mirrors.archive(&store, archive, &progress)
+        });
+
+        let forward = async {
+            while bytes.changed().await.is_ok() {
+                progress(*bytes.borrow_and_update());
+            }
+        };
+        Ok(match tokio::join!(work, forward).0 {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(DownloadError::NotFound),
+            Err(_) => Err(DownloadError::Disk),
         })
     }
 }

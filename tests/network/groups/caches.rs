@@ -105,13 +105,16 @@ impl Site {
 
 fn files_have_lengths_validators_and_ranges(origin: Origin, cache: Cache) {
     let Site { club, .. } = &Site::new(origin, cache, Guard::None, false);
-    club.ok(r#"for path in $(archive big) group/1; do
+    club.ok(r#"is_squid() { header via | grep -q squid; }
+        for path in $(archive big) group/1; do
           [ $(ask $path) = 200 ]; mv body whole; size=$(wc -c <whole); tag=$(header etag)
           [ "$(header content-length)" = $size ]; [[ $tag = \"*\" ]]
           [ $(ask $path --head) = 200 ]; [ "$(header content-length)" = $size ]
 
           [ $(ask $path -H 'If-None-Match: "other"') = 200 ]
           [ $(ask $path -r 100-199 -H 'If-Range: "other"') = 200 ]
+          # Squid may cut the body of this answer.
+          is_squid || cmp body whole
         done
 
         path=$(archive big); ask $path; mv body whole; tag=$(header etag)
@@ -119,7 +122,7 @@ fn files_have_lengths_validators_and_ranges(origin: Origin, cache: Cache) {
         [ $(ask $path -r 1000- -H "If-Range: $tag") = 206 ]; cmp body <(tail -c +1001 whole)
         [ $(ask $path -r 100-199) = 206 ]; [ "$(header content-range)" = "bytes 100-199/$(wc -c <whole)" ]
         # Squid ignores such a range.
-        [ $(ask $path -r 9000000-) = 416 ] || cmp body whole
+        [ $(ask $path -r 9000000-) = 416 ] || { is_squid && cmp body whole; }
         [[ $(ask $path; header cache-control) = 200*max-age=31536000* ]]
         [[ $(ask archives/absent; header cache-control) = 404*max-age=0* ]]"#);
 }
@@ -189,7 +192,7 @@ for_each_route! {
 fn node_compresses_an_archive_once_and_collects_the_copy_with_it() {
     let Site { club, .. } = &Site::new(Origin::Node, None, Guard::None, false);
     club.ok(r#"path=archives/$(alice -q build -f own later --share | cut -c5-56).zst
-        copy() { stat -c '%i %y' alice/compressed/*$(basename $path .zst); }
+        copy() { stat -c '%i %y' alice/compressed/*$(basename $path .zst)/best; }
         ask $path; first=$(copy); ask $path; [ "$(copy)" = "$first" ]
         zstdcat body | cmp - <(curl -s $FRONT/${path%.zst})
 

@@ -4,6 +4,7 @@
 //! With `ASSIZE_BLESS=1`, the test writes missing `.expect` files. Review these files before you
 //! commit them.
 
+mod compressed_vectors;
 mod envelope_vectors;
 mod mirror_vectors;
 mod name_vectors;
@@ -67,6 +68,7 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
         "offer" => PieceResponse::from_bytes(&bytes)
             .map(|response| assert_eq!(response.to_bytes(), bytes))
             .map_err(describe),
+        "ask" | "reply" | "patch" => return Some(compressed_vectors::result(kind, &bytes)),
         "body" => {
             let request =
                 PieceRequest::from_bytes(&fs::read(path.with_extension("of")).unwrap()).unwrap();

@@ -70,3 +70,27 @@ vector("body_of_other_piece", LARGE_ROOT, len(LARGE), 0, LAST_BODY)
 vector("body_of_other_archive", blake3(b"other"), len(SMALL), 0, SMALL_BODY)
 vector("size_less_by_one", SMALL_ROOT, len(SMALL) - 1, 0, SMALL_BODY)
 vector("size_more_by_one", SMALL_ROOT, len(SMALL) + 1, 0, SMALL_BODY)
+
+write("ok_whole.ask", encode(["compressed", NAR, None]))
+write("ok_with_base.ask", encode(["compressed", NAR, bytes(32)]))
+write("ask_short.ask", encode(["compressed", NAR]))
+write("ask_unknown.ask", encode(["packed", NAR, None]))
+write("ok_longest_whole.reply", encode(["whole", PIECE]))
+write("ok_longest_patch.reply", encode(["patch", 16 * PIECE]))
+write("ok_neither.reply", encode(["absent"]))
+write("whole_too_long.reply", encode(["whole", PIECE + 1]))
+write("patch_too_long.reply", encode(["patch", 16 * PIECE + 1]))
+write("reply_busy.reply", encode(["busy"]))
+
+
+def frame(window_log, byte, count):
+    """Returns a Zstandard frame with one block, which repeats a byte."""
+    return b"\x28\xb5\x2f\xfd\0" + bytes([window_log - 10 << 3]) + (count << 3 | 3).to_bytes(3, "little") + byte
+
+
+write("ok_patch.patch", frame(11, b"a", 1000))
+write("patch_window_too_large.patch", frame(12, b"a", 1000))
+write("patch_beyond_size.patch", frame(11, b"a", 1001))
+write("patch_below_size.patch", frame(11, b"a", 999))
+write("patch_other_content.patch", frame(11, b"b", 1000))
+write("patch_cut.patch", frame(11, b"a", 1000)[:-1])

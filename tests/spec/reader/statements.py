@@ -250,6 +250,30 @@ def piece_response(data):
         boolean(zstd), uint(length, BODY_LENGTH_MAX)
 
 
+def compressed_request(data):
+    kind, nar, base = array(decode(data, 128), 3)
+    need(kind == "compressed", "an unknown request")
+    raw(nar, 32)
+    if base is not None:
+        raw(base, 32)
+
+
+def compressed_response(data):
+    value = decode(data, 128)
+    if value != ["absent"]:
+        kind, length = array(value, 2)
+        need(kind in ("whole", "patch"), "an unknown response")
+        uint(length, PIECE if kind == "whole" else 16 * PIECE)
+
+
+def patch(data):
+    """Decodes a patch (SPEC §18.6). The vectors have only frames with one block, which repeats a byte."""
+    size = base_size = 1000
+    need(len(data) == 10 and data.startswith(b"\x28\xb5\x2f\xfd\0") and data[6] & 7 == 3, "no such frame")
+    need(10 + (data[5] >> 3) <= (size + base_size - 1).bit_length(), "the window is too large")
+    need(data[9:] * (int.from_bytes(data[6:9], "little") >> 3) == b"a" * size, "another archive")
+
+
 def body(data, request_data):
     """Verifies the body of a piece (SPEC §18.1)."""
     nar, size, number = piece_request(request_data)

@@ -113,13 +113,13 @@ pub(super) fn spawn(
         ReportTask::default(),
         Shared::sign_results,
     );
-    start(
-        &mut daemon,
-        &shared,
-        "this node keeps nothing for the group",
-        Seeder::default(),
-        Shared::seed,
-    );
+    let seeder = Seeder::default();
+    let backlog = seeder.backlog.clone();
+    start(&mut daemon, &shared, "this node keeps nothing for the group", seeder, Shared::seed);
+    start(&mut daemon, &shared, "downloads are larger", backlog, |shared, backlog| {
+        backlog.step(&shared.store, &shared.background.stop);
+        Ok(Pace::Idle)
+    });
     start(
         &mut daemon,
         &shared,
@@ -265,7 +265,7 @@ impl Shared {
             return Ok(Pace::Idle);
         };
         debug!(downloaded, evicted, "compared the store with the group's packages");
-        if downloaded > 0 {
+        if downloaded > 0 || seeded.has_new_backlog {
             self.vitals.add_news();
         }
         if evicted > 0 {

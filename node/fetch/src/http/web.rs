@@ -3,7 +3,7 @@
 use std::{
     io::{self, BufRead, Cursor, Read},
     ops::Range,
-    sync::{Arc, atomic::AtomicBool},
+    sync::atomic::AtomicBool,
     time::{Duration, Instant},
 };
 
@@ -67,7 +67,7 @@ fn range(part: Range<u64>) -> Vec<(&'static str, String)> {
 impl Web {
     /// `typed` has the servers that the user has named, which may be in a private network.
     pub fn new<'u>(config: &Config, typed: impl IntoIterator<Item = &'u Url>) -> Self {
-        let mut client = Client { agents: Some(Arc::default()), ..Client::new(config) };
+        let mut client = Client { shares_connections: true, ..Client::new(config) };
         if config.retries == 0 {
             client.pause_timeout = REPEATED_TIME_MAX;
         }

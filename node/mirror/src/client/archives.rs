@@ -1,12 +1,13 @@
-//! Downloads archives: compressed, in parts, or plain (SPEC §25.2).
+//! Downloads archives: as patches, compressed, in parts, or plain (SPEC §25.2).
 
 use std::io::{self, Read};
 
-use protocol::output::Output;
-use store::{AddArchiveError, DiskError, Store};
+use protocol::{id::NarHash, output::Output};
+use store::{AddArchiveError, DiskError, Store, compression};
+use tracing::debug;
 
 use super::{Mirrors, Outcome, Pace, Problem, lock};
-use crate::{Address, FIRST_PART, PART_BYTES, archive_path};
+use crate::{Address, FIRST_PART, PART_BYTES, archive_path, patch_path};
 
 /// The form in which a mirror has an archive.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -57,6 +58,35 @@ impl Mirrors {
     }
 }
 
+#[doc(hidden)]
+impl Mirrors {
+    /// Like [`Mirrors::archive`], with the patch from `base`. Reports no fault, because the caller
+    /// then asks for the whole archive.
+    pub fn patch(
+        &self,
+        store: &Store,
+        archive: Output,
+        base: &NarHash,
+        progress: &dyn Fn(u64),
+    ) -> Result<bool, DiskError> {
+        let Some(earlier) = store.open_base(base) else { return Ok(false) };
+        let download = Download { mirrors: self, store, archive, progress };
+        let path = patch_path(&archive.nar, base);
+
+        let mirrors = lock(&self.answering).clone();
+        let pace = if mirrors.len() == 1 { Pace::Slow } else { Pace::Brisk };
+        for mirror in &mirrors {
+            let Ok(opened) = self.open(mirror, &path, 0..u64::MAX, pace) else { continue };
+            match download.add_compressed(opened.body, Some(earlier.bytes())) {
+                Ok(()) => return store.share(None, [&archive.nar]).map(|()| true),
+                Err(AddArchiveError::Disk(error)) => return Err(error),
+                Err(error) => debug!(path, %error, "cannot use a patch"),
+            }
+        }
+        Ok(false)
+    }
+}
+
 /// The download of one archive into a store.
 struct Download<'d> {
     mirrors: &'d Mirrors,
@@ -66,10 +96,8 @@ struct Download<'d> {
 }
 
 impl Download<'_> {
-    /// Returns the maximum number of bytes that are read from a mirror. The archive's size alone is
-    /// no limit, because a compressed stream can have any number of frames without content.
     fn bytes_max(&self) -> u64 {
-        self.archive.size.saturating_add(self.archive.size / 128 + 1024)
+        compression::encoded_bytes_max(self.archive.size)
     }
 
     /// Asks one mirror for one form of the archive.
@@ -83,12 +111,15 @@ impl Download<'_> {
             Err(problem) => return Ok(Outcome::Failed(problem)),
         };
         let added = match form {
-            Form::Compressed => self.add_compressed(body),
-            Form::Parts => self.add_compressed(Parts {
-                part: body.take(PART_BYTES),
-                number: 0,
-                open_part: &|number| open(&format!("{base}.zst.{number}")),
-            }),
+            Form::Compressed => self.add_compressed(body, None),
+            Form::Parts => self.add_compressed(
+                Parts {
+                    part: body.take(PART_BYTES),
+                    number: 0,
+                    open_part: &|number| open(&format!("{base}.zst.{number}")),
+                },
+                None,
+            ),
             Form::Plain => self.add(Box::new(body.take(self.bytes_max()))),
         };
         match added {
@@ -98,8 +129,8 @@ impl Download<'_> {
         }
     }
 
-    fn add_compressed(&self, body: impl Read) -> Result<(), AddArchiveError> {
-        let decoder = zstd::Decoder::new(body.take(self.bytes_max()));
+    fn add_compressed(&self, body: impl Read, base: Option<&[u8]>) -> Result<(), AddArchiveError> {
+        let decoder = compression::decode(body, self.archive.size, base);
         self.add(Box::new(decoder.map_err(AddArchiveError::Source)?))
     }
 

@@ -16,7 +16,7 @@ use protocol::{
     message::{self, PieceRequest, PieceResponse},
     swarm::PIECES_MAX,
 };
-use replication::{DownloadError, PieceResult};
+use replication::{DownloadError, PieceResult, limits::DOWNLOADS_MAX};
 use serde::{Deserialize, Serialize};
 use store::{AddArchiveError, DiskError, FileLock, Partial, Store};
 use tokio::{
@@ -71,6 +71,8 @@ pub(super) struct Downloads {
     pieces: HashMap<u64, PieceTask>,
     /// The latest failure comes first.
     failures: VecDeque<Unavailable>,
+    /// The archives from which the next downloads may be patched, by the wanted ones.
+    bases: HashMap<NarHash, NarHash>,
 }
 
 struct PieceTask {
@@ -148,6 +150,18 @@ impl PartialFile {
 impl Downloads {
     pub(super) fn is_empty(&self) -> bool {
         self.archives.is_empty()
+    }
+
+    pub(super) fn set_base(&mut self, nar: NarHash, base: NarHash) {
+        // A command may end before it starts its download.
+        if self.bases.len() >= DOWNLOADS_MAX {
+            self.bases.clear();
+        }
+        self.bases.insert(nar, base);
+    }
+
+    pub(super) fn take_base(&mut self, nar: &NarHash) -> Option<NarHash> {
+        self.bases.remove(nar)
     }
 
     /// Returns the peers from which pieces are on their way.

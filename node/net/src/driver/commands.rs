@@ -34,6 +34,7 @@ impl Driver {
                     let _ = reply.send(false);
                 } else {
                     self.sync_waiters.push(reply);
+                    self.notify_sync_waiters();
                 }
             }
             Command::Download { nar, size, reply } => self.start_download(nar, size, reply),
@@ -80,6 +81,10 @@ impl Driver {
                 let held = self.request_holdings(nars);
                 tokio::spawn(async move { reply.send(json!(held.await)) });
                 return;
+            }
+            Query::Base { nar, base } => {
+                self.downloads.set_base(nar, base);
+                Value::Null
             }
             Query::GroupPeers => json!(self.group_peers()),
             Query::Shortage(nar) => json!(self.downloads.shortage(&nar)),

@@ -59,6 +59,8 @@ pub(super) struct Conversation {
     deadline: Option<Instant>,
     /// `true` while the peer has not answered this node's holdings.
     pub(super) awaits_holdings: bool,
+    /// `true` if the last request for a compressed archive has failed.
+    pub(super) has_lacked_copy: bool,
 }
 
 /// The part of a greeting that is the same for all peers.

@@ -115,6 +115,8 @@ impl Driver {
             BehaviourEvent::Streams(Incoming { peer, protocol, stream }) => {
                 if protocol == crate::BLOB {
                     self.handle_piece_request(peer, stream);
+                } else if protocol == crate::COMPRESSED {
+                    self.handle_compressed_request(peer, stream);
                 } else if protocol == crate::EXECUTE {
                     self.handle_execution(peer, stream);
                 } else {

@@ -38,6 +38,9 @@ impl Driver {
                 self.downloads.task_ended(task, &nar, result);
                 self.input(Input::PieceFinished { task, result });
             }
+            Event::CompressedEnded { peer, archive, bytes } => {
+                self.on_compressed_ended(peer, archive, bytes)
+            }
             Event::ArchiveAdded { nar, result } => self.on_archive_added(nar, result),
             Event::Reported { peer, own, report } => self.on_report(&peer, own, report),
             Event::Warning(message) => self.warn(&message),

@@ -4,11 +4,11 @@ use std::time::Instant;
 
 use futures::future::join_all;
 use libp2p::{PeerId, Stream, multiaddr::Protocol};
-use protocol::{id::NarHash, message::PieceRequest, swarm::Message};
+use protocol::{id::NarHash, message::PieceRequest, output::Output, swarm::Message};
 use replication::{DownloadError, Input, NodeId, signals::Signal};
 use store::AddArchiveError;
 use tokio::{
-    sync::{oneshot, watch},
+    sync::{OwnedSemaphorePermit, oneshot, watch},
     task::spawn_blocking,
 };
 use tracing::debug;
@@ -16,7 +16,7 @@ use tracing::debug;
 use super::{
     DownloadState, Driver, Event, NodeEvent, STREAM_TIMEOUT,
     blobs::{self, PartialFile},
-    requests,
+    compressed, requests,
     uploads::{self, Supply},
 };
 use crate::node_id;
@@ -39,6 +39,15 @@ impl Driver {
         if self.store.contains(&nar) {
             return self.downloads.end(&nar, DownloadState::Done);
         }
+
+        let archive = Output { nar, size };
+        if !self.request_compressed(archive) {
+            self.open_partial(archive);
+        }
+    }
+
+    /// Begins to download an archive in pieces.
+    pub(super) fn open_partial(&self, Output { nar, size }: Output) {
         let store = self.store.clone();
         let events = self.sender.clone();
         spawn_blocking(move || {
@@ -99,9 +108,7 @@ impl Driver {
     pub(super) fn on_archive_added(&mut self, nar: NarHash, result: Result<(), AddArchiveError>) {
         let result = match result {
             Ok(()) => {
-                self.downloads.end(&nar, DownloadState::Done);
-                self.emit(NodeEvent::Fetched { nar });
-                self.table.provide([nar]);
+                self.finish_download(nar);
                 Ok(())
             }
             Err(error) => {
@@ -116,6 +123,12 @@ impl Driver {
         self.input(Input::ArchiveAdded { nar, result });
     }
 
+    pub(super) fn finish_download(&mut self, nar: NarHash) {
+        self.downloads.end(&nar, DownloadState::Done);
+        self.emit(NodeEvent::Fetched { nar });
+        self.table.provide([nar]);
+    }
+
     pub(super) fn download_failed(&mut self, nar: NarHash, reason: DownloadError) {
         self.metrics.download_failed(reason);
         self.downloads.explain(nar, &self.connected.keys().copied().collect());
@@ -124,7 +137,7 @@ impl Driver {
     }
 
     /// Keeps a peer, and the relay through which it is connected, from being shed.
-    fn keep_for_transfer(&mut self, peer: PeerId) {
+    pub(super) fn keep_for_transfer(&mut self, peer: PeerId) {
         let now = self.now();
         self.dials.peering.used(&peer, now);
         for part in self.connected.get(&peer).iter().flat_map(|link| &link.address) {
@@ -181,24 +194,43 @@ impl Driver {
         self.upload.is_enabled() && self.is_reader(peer)
     }
 
+    /// Returns `None` if a peer may not download, or if there are too many uploads.
+    fn reserve_upload(&mut self, peer: PeerId) -> Option<[OwnedSemaphorePermit; 2]> {
+        let of_peer = self.connected.get(&peer)?.upload_slots.clone();
+        let of_class = self.slots[self.classes.class(&peer)].uploads.clone();
+        let slots = [of_peer.try_acquire_owned().ok()?, of_class.try_acquire_owned().ok()?];
+
+        let percent = self.classes.budget(&peer).rate_percent;
+        if !self.uploads_to(&peer) || !self.upload.reserve(Instant::now(), percent) {
+            return None;
+        }
+        self.keep_for_transfer(peer);
+        Some(slots)
+    }
+
+    /// Handles a request for a small archive or a patch. A peer whose stream is dropped asks for
+    /// pieces next.
+    pub(super) fn handle_compressed_request(&mut self, peer: PeerId, mut stream: Stream) {
+        let Some(slots) = self.reserve_upload(peer) else { return };
+        let store = self.store.clone();
+        let events = self.sender.clone();
+        tokio::spawn(async move {
+            let bytes = compressed::send(store, &mut stream).await.unwrap_or(0);
+            drop(slots);
+            let _ = events.send(Event::PieceSent { bytes }).await;
+        });
+    }
+
     /// Handles a request for a piece of an archive. If there are too many uploads, responds that
     /// this node is busy.
     pub(super) fn handle_piece_request(&mut self, peer: PeerId, mut stream: Stream) {
-        let Some(link) = self.connected.get(&peer) else { return };
-        let is_allowed = self.uploads_to(&peer);
-        let peer_slot = link.upload_slots.clone().try_acquire_owned().ok();
-        let of_class = &self.slots[self.classes.class(&peer)];
-        let slots = peer_slot.zip(of_class.uploads.clone().try_acquire_owned().ok());
-        let percent = self.classes.budget(&peer).rate_percent;
-        let Some(slots) =
-            slots.filter(|_| is_allowed && self.upload.reserve(Instant::now(), percent))
-        else {
-            if let Ok(slot) = of_class.refusals.clone().try_acquire_owned() {
-                tokio::spawn(uploads::refuse(stream, is_allowed, slot));
+        let Some(slots) = self.reserve_upload(peer) else {
+            let refusals = self.slots[self.classes.class(&peer)].refusals.clone();
+            if let Ok(slot) = refusals.try_acquire_owned() {
+                tokio::spawn(uploads::refuse(stream, self.uploads_to(&peer), slot));
             }
             return;
         };
-        self.keep_for_transfer(peer);
         let store = self.store.clone();
         let trees = self.tree_cache.clone();
         let events = self.sender.clone();

@@ -103,9 +103,11 @@ impl Supply {
         match spawn_blocking(move || self.body(&request)).await? {
             Ok(Body { zstd, bytes }) => {
                 let len = bytes.len() as u64;
-                respond(stream, PieceResponse::Piece { zstd, len }, &bytes).await.map(|()| len)
+                respond(stream, &PieceResponse::Piece { zstd, len }.to_bytes(), &bytes)
+                    .await
+                    .map(|()| len)
             }
-            Err(refusal) => respond(stream, refusal, &[]).await.map(|()| 0),
+            Err(refusal) => respond(stream, &refusal.to_bytes(), &[]).await.map(|()| 0),
         }
     }
 }
@@ -119,16 +121,29 @@ pub(super) async fn read_request(stream: &mut Stream) -> Option<PieceRequest> {
 pub(super) async fn refuse(mut stream: Stream, is_busy: bool, _slot: OwnedSemaphorePermit) {
     if read_request(&mut stream).await.is_some() {
         let refusal = if is_busy { PieceResponse::Busy } else { PieceResponse::Absent };
-        let _ = respond(&mut stream, refusal, &[]).await;
+        let _ = respond(&mut stream, &refusal.to_bytes(), &[]).await;
     }
 }
 
 /// Fails if the peer is gone or too slow. A peer that still needs the piece sends another request.
-async fn respond(stream: &mut Stream, response: PieceResponse, body: &[u8]) -> io::Result<()> {
-    timeout(STALL_TIMEOUT, frame::write(stream, &response.to_bytes())).await??;
+pub(super) async fn respond(stream: &mut Stream, response: &[u8], body: &[u8]) -> io::Result<()> {
+    begin_response(stream, response).await?;
+    send_body(stream, body).await?;
+    end_response(stream).await
+}
+
+pub(super) async fn begin_response(stream: &mut Stream, response: &[u8]) -> io::Result<()> {
+    timeout(STALL_TIMEOUT, frame::write(stream, response)).await?
+}
+
+pub(super) async fn send_body(stream: &mut Stream, body: &[u8]) -> io::Result<()> {
     for step in body.chunks(STEP_BYTES) {
         timeout(STALL_TIMEOUT, stream.write_all(step)).await??;
     }
+    Ok(())
+}
+
+pub(super) async fn end_response(stream: &mut Stream) -> io::Result<()> {
     timeout(STALL_TIMEOUT, stream.close()).await?
 }
 

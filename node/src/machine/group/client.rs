@@ -68,6 +68,7 @@ impl Call {
                 is_binding: request.is_binding,
                 is_for_others: request.is_for_others,
                 takes_due_set: request.is_for_others || request.reading.no_substitute,
+                is_installing: request.is_installing,
                 author: author.map(|link| Author { key: link.key, address: link.address.clone() }),
                 ..Terms::default()
             },

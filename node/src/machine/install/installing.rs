@@ -1,12 +1,22 @@
 //! Gets and compiles the programs of a plan, and makes them commands.
 
-use std::{fs::File, path::PathBuf, sync::Arc};
+use std::{
+    fs::File,
+    path::PathBuf,
+    sync::{
+        Arc,
+        mpsc::{self, Sender},
+    },
+};
 
 use bom::bill::Bill;
 use eval::Mode;
 use eval::Root;
-use protocol::name::Name;
-use run::profile::{Installed, Programs, Switch};
+use protocol::{name::Name, output::Output};
+use run::{
+    profile::{Installed, Programs, Selection, Switch},
+    program::choose_output,
+};
 use store::Store;
 use sync::Depth;
 use tracing::debug;
@@ -22,6 +32,7 @@ use crate::machine::{
         signed_results::Downloaded,
     },
     notice::Notice,
+    results::lookup::program_output,
 };
 
 /// A package whose output is in the store, with the facts that its installation saves.
@@ -119,7 +130,7 @@ impl Call {
     /// store is open.
     pub(super) fn build_programs(
         &self,
-        InstallPlan { candidates, .. }: InstallPlan,
+        InstallPlan { candidates, installed }: InstallPlan,
         options: &BuildOptions,
         failures: &mut Failures,
     ) -> Result<(Arc<Store>, Programs)> {
@@ -141,9 +152,13 @@ impl Call {
             announced => announced?,
         };
 
-        let mut programs = Programs::new();
+        let compiler = (candidates.len() > 1).then(|| self.compile_in_background(&store));
+        let mut supplied = Vec::new();
         for (name, candidate) in candidates {
-            let from = candidate.from.clone();
+            if let Some(old) = installed.get(&name) {
+                self.suggest_installed_base(&store, &candidate, old);
+            }
+
             let package = [(&candidate.origin, &candidate.evaluation)];
             let announced = if is_announced || candidate.is_from_results {
                 Ok(None)
@@ -151,8 +166,22 @@ impl Call {
                 self.announce_builds(&store, package, options)
             };
 
-            match announced.and_then(|_node| self.build_program(&store, &name, candidate, options))
-            {
+            match announced.and_then(|_node| self.supply(&store, &name, &candidate, options)) {
+                Ok(output) => {
+                    if let Some(compiler) = &compiler {
+                        // Without that thread, the loop below compiles the program.
+                        let _ = compiler.send((output.package.clone(), candidate.from.clone()));
+                    }
+                    supplied.push((name, candidate, output));
+                }
+                Err(error) => failures.take(self, &name, &candidate.from, error)?,
+            }
+        }
+
+        let mut programs = Programs::new();
+        for (name, candidate, output) in supplied {
+            let from = candidate.from.clone();
+            match self.finish_program(&store, candidate, output) {
                 Ok(program) => {
                     programs.insert(name, program);
                 }
@@ -160,6 +189,51 @@ impl Call {
             }
         }
         Ok((store, programs))
+    }
+
+    /// Returns a queue of programs that are compiled while the next ones are downloaded. The thread
+    /// only fills the cache, so its errors occur again where they can be reported.
+    fn compile_in_background(&self, store: &Arc<Store>) -> Sender<(Package, Selection)> {
+        let (queue, programs) = mpsc::channel::<(Package, Selection)>();
+        let call = self.unattended();
+        let store = Arc::downgrade(store);
+
+        std::thread::spawn(move || {
+            for (package, from) in programs {
+                let Some(store) = store.upgrade() else { return };
+                let Ok(config) = call.machine.config() else { return };
+                let _ = call.compile(&package, &store, from.program.as_deref(), config.limits);
+            }
+        });
+        queue
+    }
+
+    /// Lets the download of a new version ask for the patch from the installed one.
+    fn suggest_installed_base(&self, store: &Arc<Store>, candidate: &Candidate, old: &Installed) {
+        match self.accepted_output(store, candidate) {
+            Ok(Some(new)) => _ = self.offline_client().suggest_base(store, new, old.nar),
+            Ok(None) => {}
+            Err(error) => debug!(%error, "cannot find the output that replaces a program"),
+        }
+    }
+
+    fn accepted_output(&self, store: &Arc<Store>, candidate: &Candidate) -> Result<Option<Output>> {
+        if candidate.is_from_results {
+            let accepted =
+                self.accepted_by_results(&candidate.origin, &candidate.from.attribute)?;
+            return Ok(accepted.as_ref().and_then(program_output));
+        }
+        if self.is_offline() || self.machine.group()?.is_none() {
+            return Ok(None);
+        }
+
+        let trust = self.unattended().judgement(store, None)?;
+        let resolution = self.machine.resolve(&trust, &candidate.evaluation)?;
+        let root = resolution.nodes.iter().find(|node| node.root);
+        let outputs = root.and_then(|node| node.state.outputs());
+        Ok(outputs
+            .and_then(|outputs| choose_output(outputs, candidate.root().output.as_ref()))
+            .copied())
     }
 
     /// Gets the output of a candidate, by the members' signed results if the plan has used those.
@@ -213,16 +287,13 @@ impl Call {
         }
     }
 
-    fn build_program(
+    fn finish_program(
         &self,
         store: &Arc<Store>,
-        name: &Name,
         candidate: Candidate,
-        options: &BuildOptions,
+        Supplied { package, root, bill, record }: Supplied,
     ) -> Result<Installed> {
         let limits = self.machine.config()?.limits;
-        let Supplied { package, root, bill, record } =
-            self.supply(store, name, &candidate, options)?;
         let Root { description, version, .. } = root;
         // The program gets the access that the user has seen in the plan, however it has arrived.
         let access = candidate.root().access.clone();

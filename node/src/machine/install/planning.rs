@@ -73,9 +73,10 @@ impl Call {
         }
         let installed = self.machine.profile()?.programs()?;
 
+        let call = self.with(|request| request.is_installing = true);
         let mut candidates = Candidates::new();
         for attribute in &request.attributes {
-            let candidate = self.requested_candidate(request, attribute)?;
+            let candidate = call.requested_candidate(request, attribute)?;
             let has_group = self.machine.group()?.is_some();
             let name =
                 command_names::choose(request.name.as_ref(), &candidate, &installed, has_group)?;

@@ -15,6 +15,7 @@ use crate::machine::{
 };
 
 /// An output that should contain a program.
+#[derive(Clone)]
 pub struct Package {
     /// The name to show in messages.
     pub label: String,

@@ -1,7 +1,7 @@
 //! Gets a program of the group without downloading or evaluating its set (SPEC §26.5). The program
 //! is accepted on the members' signed results, which are the *entries* of their reports.
 
-use std::{sync::Arc, time::Instant};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use bom::bill::Bill;
 use eval::{Evaluation, Root};
@@ -81,7 +81,9 @@ impl Call {
         };
 
         let store = self.machine.store()?;
-        if !store.contains(&output.nar) && !self.download_output(&store, &accepted, &root)? {
+        let is_new =
+            self.request.sync_state.take_early(&output.nar) || !store.contains(&output.nar);
+        if is_new && !self.download_output(&store, &accepted, &root)? {
             return Ok(None);
         }
 
@@ -120,7 +122,8 @@ impl Call {
             Event::Began { name: &root.name, action: last.action, fetches: false },
         );
 
-        let wanted = [(output.nar, output.size)].into();
+        let mut wanted = BTreeMap::from([(output.nar, output.size)]);
+        wanted.retain(|nar, _| !store.contains(nar));
         let downloaded = client.download(store, &wanted, |done, total| {
             observer.on_event(&root.derivation, Event::Substituting { done, total })
         });

@@ -178,6 +178,7 @@ impl Call {
         Output { nar, size }: Output,
     ) -> Result<store::Archive> {
         if !store.contains(&nar) {
+            self.offline_client().suggest_earlier_set(store, Output { nar, size })?;
             let (node, _local) = self.node(store, Reach::Peers)?;
             self.block_on(
                 self.suppliers(store, node.as_ref())?.download(&[(nar, size)].into(), |_, _| {}),

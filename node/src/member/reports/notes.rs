@@ -16,7 +16,7 @@ use trust::{
 };
 
 use crate::machine::{Entry, Error, PackageOrigin, Result, results::details::from_evaluation};
-use crate::member::Member;
+use crate::member::{Member, patches};
 
 const FORMAT: Format = Format { name: "note", version: 1 };
 
@@ -89,6 +89,12 @@ pub(crate) fn note_results(member: &Member, set: &PackageSet, attribute: &str) -
             Ok(known.map(|(outputs, _)| outputs))
         })?;
         let Some(details) = details else { return Ok(()) };
+        match patches::prepare(member, set, name, &details) {
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
+            Err(error) => debug!(name, %error, "cannot prepare the patches of a package"),
+            Ok(()) => {}
+        }
+
         let note = Note { version: FORMAT.version, set: set.nar, name: name.into(), details };
         Ok(note.save(member.store.home())?)
     };

@@ -14,6 +14,8 @@ use protocol::{
     evidence::KeyProofs,
     id::{ActionId, NarHash},
     key::AttesterKey,
+    limits::PIECE_BYTES,
+    name::Name,
     output::Output,
     statement::Signed,
 };
@@ -31,7 +33,7 @@ use trust::{
     verdict::Verdict,
 };
 
-use crate::{GroupClient, PageStore, Result, checkpoints::Gaps, disputes};
+use crate::{GroupClient, PageStore, Result, checkpoints::Gaps, disputes, state::lock};
 
 /// Number of statements at the end of a feed that count as recent.
 const RECENT_STATEMENTS: u64 = 1024;
@@ -200,9 +202,50 @@ impl Reports {
 
     /// Judges the package with a name.
     pub fn judge(&self, set: &PackageSet, name: &str) -> Judged {
-        match self.verifier().find(&|pages| self.pages.load(pages), set, name) {
-            Ok(Found { offer, supports }) => self.accept(&set.nar, name.into(), &offer, supports),
-            Err(doubt) => Ok(Err(doubt)),
+        let PageStore { client, store, .. } = &self.pages;
+        let Found { offer, supports } =
+            match self.verifier().find(&|pages| self.pages.load(pages), set, name) {
+                Ok(found) => found,
+                Err(doubt) => return Ok(Err(doubt)),
+            };
+        if let Ok(page) = Verifier::agreed_details(&supports) {
+            client.note_version(store, &format!("the details of {name}"), page);
+            if client.terms.is_installing && !store.contains(&page.nar) {
+                self.download_with_output(page, name, &supports);
+            }
+        }
+
+        let judged = self.accept(&set.nar, name.into(), &offer, supports)?;
+        for step in judged.iter().filter_map(|accepted| accepted.details.steps.last()) {
+            for (output, archive) in &step.outputs {
+                self.note_output(name, output, *archive);
+            }
+        }
+        Ok(judged)
+    }
+
+    fn note_output(&self, name: &str, output: &Name, archive: Output) {
+        let PageStore { client, store, .. } = &self.pages;
+        client.note_version(store, &format!("the output {output} of {name}"), archive);
+    }
+
+    /// Saves a round trip, if the entries' votes already accept one small output. The output is
+    /// used only if the details then pass too.
+    fn download_with_output(&self, details: Output, name: &str, supports: &[Support]) {
+        let Some(claim) = supports.first().and_then(|first| first.claim(self.trust.voters()))
+        else {
+            return;
+        };
+        let verdict = self.verifier().count(supports, &claim.action);
+        let Some(outputs) = verdict.accepted().filter(|outputs| outputs.len() == 1) else { return };
+
+        let PageStore { client, store, .. } = &self.pages;
+        for (output, archive) in outputs {
+            if archive.size <= PIECE_BYTES && !store.contains(&archive.nar) && self.are_calm() {
+                self.note_output(name, output, *archive);
+                lock(&client.state.early).insert(archive.nar);
+                self.pages.download([details, *archive]);
+            }
         }
     }
 
