@@ -1,17 +1,15 @@
-"""Measures what a user pays for a program, beside Nix and beside a small, young group.
+"""Measures what a user pays for a program in a large or old group, beside a small, young one.
 
-usage: costs.py programs STORE     lua, jq, xz and tree; STORE keeps the member's builds for the next run
-       costs.py packages COUNT...  one tiny program among this many
+usage: costs.py packages COUNT...  one tiny program among this many
        costs.py votes COUNT...     the same after this many old votes
 
-Needs what tests/network/lab needs. `programs` also needs Nix, and `votes` the modules blake3 and cryptography.
+Needs what tests/network/lab needs. `votes` also needs the modules blake3 and cryptography.
 """
 
 import base64
 import os
 import shutil
 import statistics
-import subprocess
 import sys
 import time
 from pathlib import Path
@@ -19,29 +17,9 @@ from pathlib import Path
 sys.path += [str(Path(__file__).resolve().parents[1] / path) for path in ("network/lab", "spec/reader")]
 
 from encoding import encode  # noqa: E402
-from network import ASSIZE, REPOSITORY, Lab  # noqa: E402
+from network import REPOSITORY, Lab  # noqa: E402
 
-PROGRAMS = ["lua", "jq", "xz", "tree"]
 RUNS = 5
-
-# Forwards each pair of ports with 25 ms of delay in each direction. Opening a connection takes a round trip too.
-SLOW_LINK = """
-import asyncio, sys
-async def forward(reader, writer):
-    loop = asyncio.get_running_loop()
-    while data := await reader.read(1 << 16):
-        loop.call_later(0.025, writer.write, data)
-    loop.call_later(0.03, writer.close)
-async def serve(outer, inner):
-    async def connect(reader, writer):
-        await asyncio.sleep(0.05)
-        answers, requests = await asyncio.open_connection("127.0.0.1", inner)
-        await asyncio.gather(forward(reader, requests), forward(answers, writer), return_exceptions=True)
-    await (await asyncio.start_server(connect, "0.0.0.0", outer)).serve_forever()
-async def main():
-    await asyncio.gather(*(serve(*map(int, pair.split(":"))) for pair in sys.argv[1:]))
-asyncio.run(main())
-"""
 
 RECIPE = """function(assize, packages) assize.derivation({
   name: 'NAME', version: '1.0', description: 'The program NAME', mainProgram: 'NAME.wasm',
@@ -52,10 +30,6 @@ RECIPE = """function(assize, packages) assize.derivation({
 
 def received(machine):
     return int(machine.sh("awk '/eth0/ { print $2 }' /proc/net/dev"))
-
-
-def disk(*paths):
-    return int(subprocess.check_output(["du", "-scB1", *paths]).split()[-2])
 
 
 def measure(machine, line):
@@ -78,62 +52,6 @@ def found(member, options):
     member.run("group build")
     member.start()
     return link
-
-
-def nix_cache(lab, member):
-    """Serves the member's programs as a binary cache, and returns their store paths."""
-    nix = f"nix --extra-experimental-features nix-command --store {lab.directory}/nix"
-    paths = []
-    for name in PROGRAMS:
-        member.run(f"build --builtin {name} -o outputs/{name}")
-        paths.append(member.shell(f"{nix} store add-path outputs/{name}").stdout.strip())
-    measure(member, f"{nix} copy --to file://{lab.directory}/cache {' '.join(paths)}")
-    member.shell(f"{sys.executable} -m http.server 81 -d cache -p HTTP/1.1 >/dev/null 2>&1 &")
-    return paths
-
-
-def programs(lab, store):
-    environment = os.environ | {"ASSIZE_HOME": store, "ASSIZE_CACHE": store}
-    subprocess.check_call([ASSIZE, "-q", "build", "--builtin", *PROGRAMS], env=environment)
-    member = lab.server("member")
-    # The member gets a new key, because a copied one must not sign.
-    kept = [path for path in Path(store).iterdir() if path.name not in ("keys", "modules")]
-    subprocess.check_call(["cp", "-a", *kept, member.store])
-
-    address = f"/ip4/{member.ip}/tcp/4720"
-    member.configure(f"{{ network: {{ listen: ['/ip4/127.0.0.1/tcp/4721'], external: ['{address}'] }} }}")
-    (lab.directory / "link.py").write_text(SLOW_LINK)
-    member.shell(f"{sys.executable} link.py 4720:4721 80:81 >/dev/null 2>&1 &")
-    link = found(member, f"--only {' '.join(PROGRAMS)}")
-    paths = nix_cache(lab, member)
-
-    times = []
-    for _ in range(RUNS):
-        user = newcomer(lab)
-        nix = f"nix-store --store {user.directory}/nix --option substituters http://{member.ip} --realise"
-        ours = [measure(user, f"assize join '{link}' --yes")]
-        ours += [measure(user, f"assize install {name}") for name in PROGRAMS]
-        theirs = [measure(user, f"{nix} {path}") for path in paths]
-        times.append((ours[-1][0], theirs[-1][0]))
-
-    our_bytes, their_bytes = (sum(size for _, size in steps) for steps in (ours, theirs))
-    print(f"join and install: {our_bytes // 1000} kB, {our_bytes / their_bytes:.2f} times Nix's")
-    our_time, their_time = map(statistics.median, zip(*times, strict=True))
-    print(f"install tree: {our_time:.2f} s, {our_time / their_time:.2f} times Nix's")
-
-    sizes = []
-    for command in ("info", "install"):
-        curious = newcomer(lab)
-        measure(curious, f"assize join '{link}' --yes")
-        sizes.append(measure(curious, f"assize {command} xz")[1])
-    print(f"info xz: {sizes[0] // 1000} kB, {sizes[0] / sizes[1]:.2f} times its installation")
-
-    for name in PROGRAMS:
-        measure(user, f"{user.store}/bin/{name} {'-v' if name == 'lua' else '--version'}")
-    used = disk(user.store)
-    print(f"the user's disk: {used // 1000} kB, {used / disk(lab.directory / 'outputs'):.1f} times the programs")
-    print(f"the member's archives: {disk(member.store / 'cas') // 10**6} MB")
-    subprocess.check_call(["chmod", "-R", "u+w", lab.directory])
 
 
 def write_set(lab, count):
@@ -197,8 +115,5 @@ def growth(what, counts):
             print(f"{count} {what}: {command} takes {time_ratio:.2f} times the time, {byte_ratio:.2f} times the bytes")
 
 
-if sys.argv[1] == "programs":
-    with Lab() as lab:
-        programs(lab, str(Path(sys.argv[2]).resolve()))
-else:
+if __name__ == "__main__":
     growth(sys.argv[1], sys.argv[2:])

@@ -31,6 +31,12 @@ local filled(name) = assize.run({
 });
 """
 
+NGINX = """user root; pid nginx.pid; error_log stderr; master_process off; events {}
+http {
+  access_log off; client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
+  server { listen 80; root www; }
+}"""
+
 
 def until(condition, seconds=120, pause=0.3):
     """Returns the first true result of a condition."""
@@ -73,6 +79,36 @@ class Host(Namespace):
         (router or self.lab.internet).sh(cable)
         self.sh(f"ip link set eth0 addrgenmode none; ip link set eth0 up; ip address add {self.ip}/24 dev eth0")
         self.sh(f"ip route add default via {prefix}.1")
+
+    def delay(self, seconds):
+        """Gives a public host this round-trip time to all others."""
+        self.insert_link([str(float(seconds))])
+
+    def count_round_trips(self, server):
+        """Returns a function that tells how often this public host has waited for a server so far."""
+        link = self.insert_link([str(self.holder.pid), str(server.holder.pid)])
+
+        def count():
+            print(file=link.stdin, flush=True)
+            return int(link.stdout.readline())
+
+        count()
+        return count
+
+    def insert_link(self, arguments):
+        """Puts `slow_link.py` between this host and the switch."""
+        number = self.ip.rpartition(".")[2]
+        internet = self.lab.internet
+        internet.sh(f"""ip link set cable{number} nomaster
+            ip link add far{number} up type veth peer name port{number}; ip link set port{number} up master switch""")
+        # The link gets frames as they would be on a wire: small, and with their checksums.
+        self.sh("ethtool -K eth0 tx off >/dev/null")
+        internet.sh(f"ethtool -K port{number} tx off >/dev/null")
+
+        script = [sys.executable, "-B", Path(__file__).with_name("slow_link.py"), f"cable{number}", f"far{number}"]
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        link = self.lab.enter_context(subprocess.Popen([*internet.enter, *script, *arguments], text=True, **pipes))
+        return link
 
     def limit_uplink(self, mbit):
         self.sh(f"tc qdisc replace dev eth0 root tbf rate {mbit}mbit burst 256k latency 50ms")
@@ -141,6 +177,12 @@ class Machine(Host):
 
     def configure(self, settings):
         (self.store / "config.jsonnet").write_text(settings)
+
+    def start_nginx(self):
+        """Serves the directory `NAME/www`. Unlike Python's server, nginx adds no round trips of its own."""
+        (self.directory / "nginx.conf").write_text(NGINX)
+        self.shell(f"nginx -p {self.directory} -c nginx.conf -e stderr >/dev/null 2>&1").check_returncode()
+        return self
 
     def key(self):
         return self.run("-q key show").strip()
