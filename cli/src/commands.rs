@@ -1,20 +1,23 @@
 //! The command-line interface: global options, and the list of subcommands.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{ffi::OsString, path::PathBuf, process::ExitCode};
 
 use ::node::machine::{BuildOptions, Call, purpose::Purpose, votes::marks};
 use clap::{
-    CommandFactory as _, FromArgMatches as _,
+    CommandFactory as _, FromArgMatches as _, Parser as _,
     error::{ContextKind, ContextValue, ErrorKind},
 };
 use protocol::capitals::lowered;
 use report::{
     exit::{self, CliError, Code},
-    hints::Hints,
     output::Colour,
 };
 
-use crate::{context::Context, kept_options::KeptOptions};
+use crate::{
+    context::Context,
+    group_choice::{Choice, Names, Rule},
+    kept_options::KeptOptions,
+};
 
 /// Formats the examples at the end of a help text. `tests/cli/help.rs` runs them.
 macro_rules! examples {
@@ -181,7 +184,7 @@ impl Cli {
         let words = command_line();
         let matches = command.try_get_matches_from_mut(&words);
         match matches.and_then(|matches| Ok((Self::from_arg_matches(&matches)?, matches))) {
-            Ok((cli, matches)) => cli.run(&crate::args::hints(&command, &matches), &matches),
+            Ok((cli, matches)) => cli.run(&command, &matches, &words),
             // Clap reports `--help` as an error, too. Lay out the help only here, so that ordinary
             // commands avoid the cost.
             Err(error) => {
@@ -202,37 +205,77 @@ impl Cli {
         }
     }
 
-    fn run(self, hints: &Hints, matches: &clap::ArgMatches) -> ExitCode {
+    fn run(
+        self,
+        definition: &clap::Command,
+        matches: &clap::ArgMatches,
+        words: &[OsString],
+    ) -> ExitCode {
         self.color.decide();
         crate::confirm::HAS_AGREED.get_or_init(|| has_flag(matches, "yes"));
 
         let json = self.json;
+        let hints = crate::args::hints(definition, matches);
+        let names = Names::new(definition, matches);
+        let mut kept = KeptOptions::new(matches);
+
         let context = crate::context::create(self.home, json, self.quiet);
         let result = context.and_then(|context| {
             crate::diagnostics::start(json)?;
-            let call = with_terms(&context.call(), &self.command, matches);
-            let context =
-                context.with_call(call).with_hints(hints.clone(), KeptOptions::new(matches));
+            let context = context.with_call(with_terms(&context.call(), &self.command, matches));
             check_layout(&self.command, &context)?;
-            let _node = keeps_node(&self.command).then(|| context.machine.keep_node());
-            let installs = matches!(self.command, Command::Install(_) | Command::Upgrade(_));
-            let imports = matches!(self.command, Command::Attest(_));
-            let result = dispatch(self.command, &context);
 
-            // Launchers and the shell's hook learn of the command's news only through the marks.
-            if installs {
-                marks::update_and_warn(&context.call());
-            } else if imports || context.call().has_refreshed() {
-                marks::update(&context.call());
-            }
-            result
+            let Choice { group, words } =
+                names.choose(&context, group_rule(&self.command), words)?;
+            let command = words.map_or(self.command, |words| Self::parse_from(words).command);
+            kept.group = group.label().map(Into::into);
+
+            let chosen = context.in_group(&group);
+            let result = execute(command, &chosen.with_hints(hints.clone(), kept.clone()));
+            // The command may have created the store.
+            context.register_store();
+            result.map_err(|error| names.add_hint(&context, error))
         });
         match result {
             Ok(code) => code,
-            Err(error) => {
-                KeptOptions::new(matches).add_to_error(error.complete_hint(hints)).report(json)
-            }
+            Err(error) => kept.add_to_error(error.complete_hint(&hints)).report(json),
         }
+    }
+}
+
+fn execute(command: Command, context: &Context) -> Result<ExitCode, CliError> {
+    if !keeps_node(&command) {
+        context.register_store();
+    }
+
+    let _node = keeps_node(&command).then(|| context.machine.keep_node());
+    let installs = matches!(command, Command::Install(_) | Command::Upgrade(_));
+    let imports = matches!(command, Command::Attest(_));
+    let result = dispatch(command, context);
+
+    // Launchers and the shell's hook learn of the command's news only through the marks.
+    if installs {
+        marks::update_and_warn(&context.call());
+    } else if imports || !context.call().asked_groups().is_empty() {
+        marks::update(&context.call());
+    }
+    result
+}
+
+fn group_rule(command: &Command) -> Rule {
+    match command {
+        Command::Why(_) | Command::Audit(_) => Rule::ByNameOrProgram,
+        Command::Sbom(_)
+        | Command::Advisories(_)
+        | Command::Build(_)
+        | Command::Fetch(_)
+        | Command::Run(_)
+        | Command::Info(_)
+        | Command::WhoCanFoolMe(_)
+        | Command::Eval(_)
+        | Command::Show(_)
+        | Command::Log(_) => Rule::ByName,
+        _ => Rule::None,
     }
 }
 
@@ -284,7 +327,7 @@ fn purpose(command: &Command, matches: &clap::ArgMatches) -> Purpose {
 
 /// Returns the arguments of this process, with `assize help build` as `assize build --help`, and
 /// with keys and ids in lower case.
-fn command_line() -> Vec<std::ffi::OsString> {
+fn command_line() -> Vec<OsString> {
     let mut words: Vec<_> = std::env::args_os().collect();
     // The words after `--` belong to another program.
     for word in words.iter_mut().take_while(|word| *word != "--") {

@@ -11,7 +11,7 @@ use node::{
     Machine,
     builtin::Files,
     control::NodeClient,
-    machine::{Builtin, Call, Paths},
+    machine::{Builtin, Call, Paths, group::choosing::Group},
 };
 use report::{
     exit::{CliError, Code},
@@ -56,6 +56,10 @@ impl Context {
         Self { kept: self.kept.clone(), shown, call }
     }
 
+    pub(crate) fn in_group(&self, group: &Group) -> Self {
+        self.with_call(self.call.in_group(group))
+    }
+
     pub(crate) fn with_hints(mut self, hints: Hints, kept: KeptOptions) -> Self {
         self.kept = kept;
         self.shown.hints = hints;
@@ -67,6 +71,21 @@ impl Context {
         let mut loud = self.clone();
         loud.shown.quiet = false;
         loud
+    }
+
+    /// Hides this store and its cache from the installed programs of all other stores.
+    pub(crate) fn register_store(&self) {
+        let Ok(usual) = platform::host::directories() else { return };
+        let owner = self.machine.owner_home().to_owned();
+
+        for directory in self.machine.paths().cache.iter().chain([&owner]) {
+            // Every program hides the usual directories anyway.
+            if ![&usual.store, &usual.cache].contains(&directory)
+                && let Err(error) = node::known_stores::add(&usual.config, directory)
+            {
+                tracing::warn!(%error, "cannot hide this store from the programs of other stores");
+            }
+        }
     }
 
     /// Says so if new statements stay on this machine, because no node is running.

@@ -12,6 +12,8 @@ pub(crate) struct KeptOptions {
     commit: String,
     /// The options that only a suggested `fetch` takes.
     fetch: String,
+    /// The label of the further group that the command uses.
+    pub(crate) group: Option<String>,
 }
 
 impl KeptOptions {
@@ -21,12 +23,17 @@ impl KeptOptions {
         let fetch = matches.subcommand_matches("fetch").map(|matches| {
             option(matches, "policy", "--policy ") + &option(matches, "output", "-o ")
         });
-        Self { commit: commit.unwrap_or_default(), fetch: fetch.unwrap_or_default() }
+        Self { commit: commit.unwrap_or_default(), fetch: fetch.unwrap_or_default(), group: None }
     }
 
     /// Appends the options to each command in backticks that takes them.
     pub(crate) fn add_to(&self, hint: &str) -> String {
         let parts = hint.split('`').map(|part| match Vec::from_iter(part.split(' '))[..] {
+            ["assize", "join"] | ["assize", "group", "show" | "leave"]
+                if let Some(label) = &self.group =>
+            {
+                format!("{part} {label}")
+            }
             ["assize", "fetch", ..] => format!("{part}{}{}", self.commit, self.fetch),
             ["assize", "build" | "why", ..]
             | ["assize", "audit", "show" | "diff" | "reproduce", ..] => {

@@ -211,10 +211,13 @@ fn own_files(context: &Context) -> Vec<PathBuf> {
         );
         paths.push(config);
     }
-    paths.extend(
-        platform::host::directories()
-            .into_iter()
-            .flat_map(|directories| [directories.config, directories.store, directories.cache]),
-    );
+    if let Ok(directories) = platform::host::directories() {
+        // The caller's own sandbox may forbid reading the list, and must not stop the program.
+        for other in node::known_stores::list(&directories.config).unwrap_or_default() {
+            let keys = node::attest::key::Keys::new(&other).path();
+            paths.extend([keys.with_file_name(""), keys, other]);
+        }
+        paths.extend([directories.config, directories.store, directories.cache]);
+    }
     paths
 }

@@ -17,6 +17,7 @@ mod confirm;
 mod context;
 mod diagnostics;
 mod evidence_file;
+mod group_choice;
 mod installation;
 mod kept_options;
 mod launch;

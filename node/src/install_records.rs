@@ -22,6 +22,8 @@ use trust::{
     results::{Details, verdict::Support},
 };
 
+use crate::further_groups;
+
 const FORMAT: Format = Format { name: "trail", version: 1 };
 
 /// Maximum size of a saved install record, in bytes.
@@ -212,7 +214,7 @@ impl InstallRecord {
         let directory = home.join(DIRECTORY);
         fs::create_dir_all(&directory)?;
         document::write(&directory.join(program.fingerprint()), &text)?;
-        refuted::set(home, &program.fingerprint(), false)
+        refuted::set(further_groups::owner(home), &program.fingerprint(), false)
     }
 }
 
@@ -222,7 +224,16 @@ pub(crate) fn mark_refuted(store: &Store, executed: &[ActionId]) -> io::Result<(
         return Ok(());
     }
 
-    let files = match fs::read_dir(store.home().join(DIRECTORY)) {
+    further_groups::note_execution(store.home())?;
+    for home in further_groups::all_stores(store.home())? {
+        mark_refuted_in(&home, store, executed)?;
+    }
+    Ok(())
+}
+
+/// Does so for the programs of the group whose store is `home`.
+fn mark_refuted_in(home: &Path, store: &Store, executed: &[ActionId]) -> io::Result<()> {
+    let files = match fs::read_dir(home.join(DIRECTORY)) {
         Ok(files) => files,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         // The build has succeeded, and must not fail because of the installed programs.
@@ -238,7 +249,7 @@ pub(crate) fn mark_refuted(store: &Store, executed: &[ActionId]) -> io::Result<(
         let Some(record) = InstallRecord::read_file(&file.path()) else { continue };
         if record.steps.iter().any(|step| executed.contains(&step.action) && step.is_refuted(store))
         {
-            refuted::set(store.home(), &file.file_name().to_string_lossy(), true)?;
+            refuted::set(further_groups::owner(home), &file.file_name().to_string_lossy(), true)?;
         }
     }
     Ok(())

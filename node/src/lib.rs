@@ -25,7 +25,11 @@ pub mod evidence;
 #[doc(hidden)]
 pub mod fault_marks;
 #[doc(hidden)]
+pub mod further_groups;
+#[doc(hidden)]
 pub mod install_records;
+#[doc(hidden)]
+pub mod known_stores;
 #[doc(hidden)]
 pub mod lag;
 pub mod machine;

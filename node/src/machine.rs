@@ -208,6 +208,14 @@ impl Machine {
         }
     }
 
+    /// Returns a machine with the same settings and cache, for the store of another group.
+    fn with_home(&self, home: &Path) -> Self {
+        let paths = Paths { home: home.into(), ..self.paths.clone() };
+        // Without a shared cache, the first use would decide in which store the cache lies.
+        self.cache();
+        Self { paths, peers: self.peers.for_store(home), ..self.clone() }
+    }
+
     /// Returns a clone for background work, which shows nothing and cannot be interrupted.
     #[must_use]
     pub fn unattended(&self) -> Self {

@@ -145,7 +145,7 @@ impl Tools {
 }
 
 /// Returns the link to the latest version of a group that any of these tools names.
-fn newest_link<'t>(tools: impl IntoIterator<Item = &'t Tool>) -> Option<&'t String> {
+pub(crate) fn newest_link<'t>(tools: impl IntoIterator<Item = &'t Tool>) -> Option<&'t String> {
     let linked = tools.into_iter().map(|tool| &tool.source).filter(|source| source.group.is_some());
     linked.max_by_key(|source| source.link_number())?.group.as_ref()
 }

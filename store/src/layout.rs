@@ -15,7 +15,11 @@ use crate::{
     marks, roots,
 };
 
-const FORMAT: Format = Format { name: "store", version: 4 };
+const FORMAT: Format = Format { name: "store", version: 5 };
+
+/// The version of a store that needs no further group. Earlier releases can open such a store.
+const ONE_GROUP_VERSION: u64 = 4;
+
 const FILE: &str = "version";
 
 /// The layouts that this version can open.
@@ -60,10 +64,18 @@ impl Layout {
                 }
             }
         }
+        Self::set_further_groups(root, false)
+    }
+
+    /// Records whether earlier releases must refuse a migrated store. They would take a further
+    /// group's programs for those of the first.
+    #[doc(hidden)]
+    pub fn set_further_groups(root: &Path, has_further_groups: bool) -> Result<(), DiskError> {
+        let version = if has_further_groups { FORMAT.version } else { ONE_GROUP_VERSION };
         let path = root.join(FILE);
         let write = || {
             let mut file = tempfile::NamedTempFile::new_in(Home::new(root).tmp)?;
-            writeln!(file, "assize {} {}", FORMAT.name, FORMAT.version)?;
+            writeln!(file, "assize {} {version}", FORMAT.name)?;
             disk::sync_file(file.as_file())?;
             platform::files::replace(file, &path).map(drop)
         };

@@ -127,6 +127,6 @@ macro_rules! replayed {
 }
 
 replayed! {
-    nar_read nar_lookup derivation action name glob sri location id fact statement evidence message patch, range body rebuild_request graph trace ticket key roster policy
+    nar_read nar_lookup derivation action name glob sri location id fact statement evidence message patch range body rebuild_request graph trace ticket key roster policy
     ledger journal bundle frames answer paths jsonnet index_page module document link feed_index sigstore
 }

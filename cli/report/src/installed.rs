@@ -24,6 +24,9 @@ pub fn origin(from: &Selection, group: Option<&trust::group::Document>) -> Strin
 
 /// Describes a package and its project.
 pub fn describe(from: &Selection) -> String {
+    if from.group().is_some() {
+        return escape_line(&format!("`{}` from a further group", from.attribute));
+    }
     escape_line(&match &from.file {
         Some(file) => format!("{} in {}", from.attribute, file.display()),
         None => match PackageName::parse(&from.attribute, None) {

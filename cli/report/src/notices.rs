@@ -55,6 +55,13 @@ fn step(name: &Name, package: Option<&Name>) -> String {
 pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
     vec![match notice {
         Notice::FromBuildFile(text) => warning(*text),
+        Notice::LeftGroup(command) => warning(format!(
+            "`{command}` gets no updates, because you have left its group; \
+             join that group again, or run `assize remove {command}`"
+        )),
+        Notice::FurtherGroupFailed { label, cause } => {
+            warning(format!("cannot ask the group `{label}`: {cause}"))
+        }
         Notice::AccessWithoutTool(command) => warning(format!(
             "`assize-tools/access.txt` has lines for `{command}`, which the project does not pin"
         )),

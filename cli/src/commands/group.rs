@@ -14,7 +14,12 @@ use std::{
 
 use node::{
     admin::{Admin, keys},
-    machine::{MemberError, group::updates, prebuilt},
+    further_groups::long_name,
+    machine::{
+        MemberError,
+        group::{choosing::Group, updates},
+        prebuilt,
+    },
     member::pushing,
     shell::quote,
 };
@@ -26,6 +31,7 @@ use report::{
     output::{self, Line, Style},
     updates::{describe, side_effects},
 };
+use serde::Serialize;
 use serde_json::json;
 use trust::group::Document;
 
@@ -42,6 +48,9 @@ pub(crate) enum GroupCommand {
     /// Show the document, who could deceive you, the state of each member and mirror, and a waiting set
     #[command(after_help = examples!("assize group show", "assize group show --json"))]
     Show {
+        /// Group to show [default: your first group, with a list of the others]
+        #[arg(value_name = "GROUP")]
+        name: Option<String>,
         /// Print only the link, with the secret of a private group
         #[arg(long)]
         link: bool,
@@ -52,9 +61,13 @@ pub(crate) enum GroupCommand {
         #[arg(long)]
         offline: bool,
     },
-    /// Leave the group; installed programs stay
+    /// Leave a group; its programs stay, but get no updates
     #[command(after_help = examples!("assize group leave"))]
-    Leave,
+    Leave {
+        /// Group to leave [default: your first group]
+        #[arg(value_name = "GROUP")]
+        name: Option<String>,
+    },
     Login(login::Login),
     Start(Box<start::Start>),
     Change(Box<change::Change>),
@@ -74,17 +87,32 @@ pub(crate) enum GroupCommand {
 
 impl GroupCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let group = match &self {
+            Self::Show { name: Some(name), .. } | Self::Leave { name: Some(name) } => {
+                context.machine.named_group(name)?
+            }
+            _ => Group::First,
+        };
+        if let Self::Leave { .. } = self {
+            context.call().leave_any(&group)?;
+        }
+
+        let context = &context.in_group(&group);
         match self {
             Self::Show { link: true, .. } if !context.json => {
                 context.call().refresh_for_listing()?;
                 let group = context.machine.group()?.ok_or(MemberError::NoGroup)?;
                 output::say(&join::link(context, &group)?.to_string())?;
             }
-            Self::Show { sources, .. } => show(context, sources)?,
-            Self::Leave => {
-                context.call().leave()?;
-                context.tell("left the group; installed programs stay");
+            Self::Show { sources, .. } => {
+                // The list must also appear if the first group is left or broken.
+                let shown = show(context, sources);
+                if !context.json {
+                    print_groups(context)?;
+                }
+                shown?;
             }
+            Self::Leave { .. } => context.tell("left the group; installed programs stay"),
             Self::Login(login) => login.run(context)?,
             Self::Start(start) => start.run(context)?,
             Self::Change(change) => change.run(context)?,
@@ -106,6 +134,48 @@ fn warn_of_exposed_admin(
     let has_mirror = pushes || pushing::remembered(&context.machine)?.is_some();
     if keys::exposed_admin(&context.machine, group, has_mirror)?.is_some() {
         context.tell(&format!("warning: {}; {}", agreement::EXPOSED_ADMIN, agreement::HAND_OVER));
+    }
+    Ok(())
+}
+
+/// One of the user's groups.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Joined {
+    name: String,
+    /// `None` if the document is damaged.
+    long_name: Option<String>,
+    first: bool,
+}
+
+/// Returns nothing unless the user has further groups.
+fn list_groups(context: &Context) -> Result<Vec<Joined>, CliError> {
+    let groups = context.machine.all_groups()?;
+    let mut joined = Vec::new();
+    for group in groups.iter().filter(|_| groups.len() > 1) {
+        // `group show NAME` reports a damaged document.
+        let document = context.machine.in_group(group).group().ok().flatten();
+        let own_name = document.as_ref().map(|document| document.terms().name.to_string());
+        if let Some(name) = group.label().map(Into::into).or(own_name) {
+            joined.push(Joined {
+                name,
+                long_name: document.as_ref().map(long_name),
+                first: *group == Group::First,
+            });
+        }
+    }
+    Ok(joined)
+}
+
+fn print_groups(context: &Context) -> Result<(), CliError> {
+    for Joined { name, long_name, first } in list_groups(context)? {
+        let other = long_name.filter(|long| *long != name).map(|long| format!(" ({long})"));
+        let role = if first {
+            "your first group, for bare names and your projects".into()
+        } else {
+            format!("for `{name}:NAME`; see `assize group show {name}`")
+        };
+        output::say(&format!("joined    {name}{}, {role}", other.unwrap_or_default()))?;
     }
     Ok(())
 }
@@ -133,6 +203,9 @@ fn show(context: &Context, wants_sources: bool) -> Result<(), CliError> {
         group["currentSet"] = json!(set.nar);
         group["awaited"] =
             awaited.iter().map(|one| json!({ "subject": one.subject, "text": one.fact })).collect();
+        if let groups @ [_, ..] = &list_groups(context)?[..] {
+            group["groups"] = json!(groups);
+        }
         return Ok(output::json("group", &group)?);
     }
 

@@ -21,6 +21,7 @@ use report::{
 use serde_json::json;
 
 use crate::{args::ProjectArgs, context::Context};
+use node::machine::group::choosing::Group;
 
 /// Show a package's version, contents, licences, permissions and cost, without building it
 #[derive(clap::Args, Debug)]
@@ -102,14 +103,14 @@ impl Info {
             .description
             .iter()
             .try_for_each(|description| output::say(&escape_line(description)))?;
-        let group = context.machine.group()?;
+        let group = context.machine.in_group(&Group::First).group()?;
         let installed = programs.iter().map(|(name, program)| {
             (
                 "installed",
                 format!(
                     "{} as `{name}` ({})",
                     installed::short(program),
-                    installed::origin(&program.from, group.as_ref())
+                    super::installed::describe_origin(context, program, group.as_ref())
                 ),
             )
         });

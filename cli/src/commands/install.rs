@@ -6,7 +6,10 @@ use std::{
 };
 
 use node::{
-    machine::{Error, InstallRequest, install::failures::Failures, is_release_file},
+    machine::{
+        Call, Error, InstallRequest, group::choosing::Group, install::failures::Failures,
+        is_release_file,
+    },
     shell::find_command,
     sync::Depth,
 };
@@ -31,7 +34,7 @@ use crate::{
 #[command(after_help = examples!("assize install numbers.numbers", "assize install -f . lua"))]
 pub(crate) struct Install {
     /// Packages, signed releases such as `alice/tally`, their links, or release files;
-    /// `assize search` lists packages
+    /// `GROUP:NAME` takes a package from a further group; `assize search` lists packages
     #[arg(value_name = "ATTR", required = true)]
     attributes: Vec<String>,
 
@@ -63,9 +66,12 @@ impl Install {
         let call = installing.building.for_programs(&context.call());
         // Each opening of the store syncs its files several times.
         let mut store = None;
-        if file.is_none() && !attributes.iter().all(|name| is_release_file(name)) {
+        let groups = if file.is_none() { named_groups(context, &attributes)? } else { Vec::new() };
+        if !groups.is_empty() {
             store = Some(context.machine.store()?);
-            call.refresh(Depth::Reports)?;
+            call.for_each_group(&groups, |call| call.refresh(Depth::Reports))
+                .into_iter()
+                .collect::<Result<(), _>>()?;
         }
 
         let plan = call
@@ -87,6 +93,42 @@ impl Install {
         check_path(context, &profile.bin(), &names);
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Returns the groups that these packages come from, each once.
+fn named_groups(context: &Context, names: &[String]) -> Result<Vec<Group>, Error> {
+    let mut groups = Vec::new();
+    for name in names.iter().filter(|name| !is_release_file(name)) {
+        let group = context.machine.in_set_or_file(name, None)?.group;
+        if !groups.contains(&group) {
+            groups.push(group);
+        }
+    }
+    Ok(groups)
+}
+
+/// Asks the groups of these programs for news, and returns the result for the first group. That is
+/// asked unless all programs follow others. An empty list stands for all programs.
+pub(super) fn refresh_groups<T: Send>(
+    call: &Call,
+    names: &[Name],
+    refresh: impl Fn(&Call) -> Result<T, Error> + Sync,
+) -> Result<Option<T>, Error> {
+    let mut programs = call.machine.profile()?.programs()?;
+    programs.retain(|name, _| names.is_empty() || names.contains(name));
+    let mut groups = call.groups_of(programs.values())?;
+    if (names.is_empty() || programs.len() < names.len()) && !groups.contains(&Group::First) {
+        groups.push(Group::First);
+    }
+
+    let mut first = Ok(None);
+    for (group, result) in groups.iter().zip(call.for_each_group(&groups, refresh)) {
+        match group {
+            Group::First => first = result.map(Some),
+            _ => _ = call.tolerate(group, result)?,
+        }
+    }
+    first
 }
 
 /// Prints a hint if an installed command is not on the `PATH`, or is shadowed by another command.
@@ -136,7 +178,7 @@ impl Upgrade {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let call = self.installing.building.for_programs(&context.call());
         // After a failure, the programs of other projects are still upgraded.
-        let refreshed = call.refresh(Depth::Reports);
+        let refreshed = refresh_groups(&call, &self.names, |call| call.refresh(Depth::Reports));
         if let Err(Error::Interrupted) = refreshed {
             return Err(Error::Interrupted.into());
         }
@@ -166,6 +208,8 @@ impl Upgrade {
 pub(super) fn follows_group(context: &Context, names: &[Name]) -> Result<bool, CliError> {
     let mut programs = context.machine.profile()?.programs()?.into_iter();
     Ok(programs.any(|(name, program)| {
-        program.from.file.is_none() && (names.is_empty() || names.contains(&name))
+        program.from.file.is_none()
+            && context.machine.follows(&program)
+            && (names.is_empty() || names.contains(&name))
     }))
 }

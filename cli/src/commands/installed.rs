@@ -4,8 +4,15 @@ use std::{collections::BTreeSet, fmt::Display, process::ExitCode};
 
 use node::{
     install_records::{Fault, FaultKind},
-    machine::votes::programs,
-    profile::Programs,
+    machine::{
+        Call, Error,
+        group::choosing::Group,
+        votes::{
+            listings::{self, Listing},
+            programs,
+        },
+    },
+    profile::{Installed, Programs},
     tools::Tools,
 };
 use protocol::{name::Name, plain::escape_line};
@@ -16,7 +23,7 @@ use report::{
     packages,
 };
 use serde_json::json;
-use trust::date::Day;
+use trust::{date::Day, group::Document};
 
 use crate::{context::Context, installation::print_switch};
 
@@ -60,6 +67,12 @@ impl List {
 
 fn to_json(context: &Context, programs: &Programs) -> serde_json::Value {
     let mut data = json!(programs);
+    for (name, program) in programs {
+        if let Ok(Some(Group::Further(group))) = context.machine.group_of(program) {
+            data[name.as_str()]["group"] = json!(group.label);
+        }
+    }
+
     for fault in faults(context) {
         if fault.pinned_attribute.is_none()
             && let Some(program) = data.get_mut(&fault.command)
@@ -84,11 +97,8 @@ fn print_programs(context: &Context, programs: &Programs) -> Result<(), CliError
     for (name, program) in programs {
         let mut columns = vec![format!("{:width$}", name.as_str()), short(program)];
         columns.extend(program.description.as_deref().map(escape_line));
-        output::say(&format!(
-            "{}  ({})",
-            columns.join("  "),
-            origin(&program.from, group.as_ref())
-        ))?;
+        let origin = describe_origin(context, program, group.as_ref());
+        output::say(&format!("{}  ({origin})", columns.join("  ")))?;
 
         for permission in
             program.access.iter().filter(|permission| !permission.is_current_directory())
@@ -97,6 +107,21 @@ fn print_programs(context: &Context, programs: &Programs) -> Result<(), CliError
         }
     }
     Ok(())
+}
+
+/// Describes the package of a program. `first` is the document of the first group.
+pub(super) fn describe_origin(
+    context: &Context,
+    program: &Installed,
+    first: Option<&Document>,
+) -> String {
+    let attribute = escape_line(&program.from.attribute);
+    match context.machine.group_of(program) {
+        Ok(Some(Group::Further(group))) => format!("{attribute} from the group {}", group.label),
+        Ok(Some(_)) => origin(&program.from, first),
+        Ok(None) => format!("{attribute} from a group that you have left"),
+        Err(_) => format!("{attribute} from an unknown group"),
+    }
 }
 
 fn tell_pinned_tools(context: &Context) {
@@ -119,11 +144,22 @@ fn warn(context: &Context, failure: &str, error: impl Display) {
 /// Returns the faults of the programs. A failure is only a warning, because the list must also work
 /// with a damaged store or group.
 fn faults(context: &Context) -> Vec<Fault> {
-    let look = |mut call: node::machine::Call| {
-        if programs::depend_on_votes(&call)? {
-            call = call.refresh_quietly_for_listing()?;
+    let look = |call: Call| {
+        let all = listings::all_programs(&call)?;
+        let groups = call.groups_of(all.iter().filter_map(Listing::program))?;
+        let results = call.for_each_group(&groups, |call| {
+            let mut call = call.clone();
+            if programs::depend_on_votes(&call)? {
+                call = call.refresh_quietly_for_listing()?;
+            }
+            programs::own_faults(&call)
+        });
+
+        let mut faults = Vec::new();
+        for (group, result) in groups.iter().zip(results) {
+            faults.extend(call.tolerate(group, result)?.unwrap_or_default());
         }
-        programs::all_faults(&call)
+        Ok::<_, Error>(faults)
     };
     look(context.call()).unwrap_or_else(|error| {
         warn(context, "cannot look for dissent", error);

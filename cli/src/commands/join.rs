@@ -4,7 +4,10 @@ use std::{path::Path, process::ExitCode};
 
 use node::{
     control::NodeClient,
-    machine::{Error, JoinPlan, MemberError},
+    machine::{
+        Error, JoinPlan, MemberError,
+        group::{adding::Joining, choosing::Group},
+    },
     mirror::{Address, invitation::Invitation},
     sync::Depth,
     sync::OpenChange,
@@ -20,19 +23,23 @@ use crate::{
     context::Context,
 };
 
+const SECOND_MEMBERSHIP: &str = "a store builds, votes and serves only for its first group; \
+    for a second membership, use another store with `--home DIR`, and give the admins that store's key";
+
 /// Join a group, or agree to a change of its members
 ///
 /// Shows who could deceive you, and asks once. The group's packages then replace the built-in ones,
 /// and its policy applies unless you have set one. Afterwards, a member runs `assize node start`.
+/// If you already have a group, this adds a further one, whose packages you name as `GROUP:NAME`.
 ///
 /// If the admins change the members or the policy, outputs must also satisfy the rule of your link.
 /// That ends when enough members of that rule have run this command again, or when you have.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize join club.group --yes", "assize join"))]
 pub(crate) struct Join {
-    /// Link such as 'assize://…#7-HASH' or 'https://club.example.org/#7-HASH', or a signed document
-    /// [default: the latest version of your group]
-    #[arg(value_name = "LINK|FILE")]
+    /// Link such as 'assize://…#7-HASH' or 'https://club.example.org/#7-HASH', a signed document,
+    /// or the name of a group that you have joined [default: your first group]
+    #[arg(value_name = "LINK|FILE|GROUP")]
     group: Option<String>,
 
     /// Agree without being asked
@@ -42,47 +49,66 @@ pub(crate) struct Join {
 
 impl Join {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let joined = match &self.group {
-            Some(text) => join(context, text, self.yes)?,
-            None => agree(context, self.yes)?,
+        let known = match &self.group {
+            Some(text) if is_no_file(text.as_ref()) => context.machine.find_group(text)?,
+            Some(_) => None,
+            None => Some(Group::First),
+        };
+        let group = match known {
+            Some(group) => agree(&context.in_group(&group), self.yes).map(|()| group)?,
+            None => join(context, self.group.as_deref().unwrap_or_default(), self.yes)?,
         };
 
+        let context = &context.in_group(&group);
+        let joined = context.machine.group()?.ok_or(MemberError::NoGroup)?;
         let terms = joined.terms();
         if context.json {
             print_json(context)?;
         } else {
             output::say(&format!("joined {}, version {}", terms.name, terms.number))?;
         }
+
+        if let Some(label) = group.label() {
+            context.tell(&output::hint(&format!(
+                "bare names still mean your first group; for a package of this one, write `{label}:NAME`"
+            )));
+        }
         Ok(ExitCode::SUCCESS)
     }
 }
 
-/// Joins the group of a link or a file. Returns its latest version.
-fn join(context: &Context, text: &str, yes: bool) -> Result<Document, CliError> {
-    let plan = plan_argument(context, text)?;
+/// Joins the group of a link or a file. Returns that group.
+fn join(context: &Context, text: &str, yes: bool) -> Result<Group, CliError> {
+    let joining = plan_argument(context, text)?;
+    let plan = &joining.plan;
+    let known = joining.group.as_ref().map(|group| context.machine.in_group(group));
 
     // Typing a link is consent, but a person should see it if the link changes who decides.
-    if let Some(change) = context.machine.group_files().change_to(plan.chosen())?
+    if let Some(machine) = &known
+        && let Some(change) = machine.group_files().change_to(plan.chosen())?
         && can_ask(context.json)
     {
         review_change(context, &change, yes)?;
     }
 
-    let old = context.machine.group()?;
+    let old = known.map(|machine| machine.group()).transpose()?.flatten();
     let new = plan.document().clone();
-    apply(context, plan, yes)?;
+    if plan.is_new() {
+        consent(context, plan, joining.group.is_none(), yes)?;
+    }
+    let group = context.call().join_any(joining)?;
 
     if let Some(old) = &old {
         for line in group::changes(old, &new) {
             context.tell(&line);
         }
     }
-    node::machine::group::updates::tell(&context.call(), old.as_ref(), &new)?;
-    Ok(new)
+    node::machine::group::updates::tell(&context.call().in_group(&group), old.as_ref(), &new)?;
+    Ok(group)
 }
 
 /// Reads the group that a link or a file names. Explains the likely mistake for any other text.
-fn plan_argument(context: &Context, text: &str) -> Result<JoinPlan, CliError> {
+fn plan_argument(context: &Context, text: &str) -> Result<Joining, CliError> {
     if Address::is_meant(text) {
         if text.contains("#key:") {
             return Err(CliError::new(
@@ -91,7 +117,7 @@ fn plan_argument(context: &Context, text: &str) -> Result<JoinPlan, CliError> {
             )
             .hint("pass it to `assize info` or `assize install`"));
         }
-        return Ok(plan_link(context, &text.parse()?)?);
+        return Ok(context.call().plan_any_link(&text.parse()?)?);
     }
 
     if text.starts_with("peer:") {
@@ -107,24 +133,24 @@ fn plan_argument(context: &Context, text: &str) -> Result<JoinPlan, CliError> {
         .hint("ask a member for the link from `assize group show --link`"));
     }
 
-    Ok(context.call().plan_join(read_document(text.as_ref())?, None)?)
+    Ok(context.call().plan_any_document(&read_document(text.as_ref())?)?)
 }
 
 fn is_no_file(path: &Path) -> bool {
     !file::is_standard(path) && (path.is_dir() || !path.exists())
 }
 
-/// Agrees to the latest version of the store's group, and returns it.
-fn agree(context: &Context, yes: bool) -> Result<Document, CliError> {
+/// Agrees to the latest version of the store's group.
+fn agree(context: &Context, yes: bool) -> Result<(), CliError> {
     // The call is unattended, because its warnings would tell the user to run `assize join`.
     context.call().unattended().refresh(Depth::Reports)?;
-    let Some(latest) = context.machine.group()? else {
+    if context.machine.group()?.is_none() {
         return Err(CliError::new(Code::Usage, "this store has joined no group")
             .hint("ask a member for the link, and run `assize join LINK`"));
-    };
+    }
     let Some(change) = context.machine.group_files().open_change()? else {
         context.tell("the members and the policy are those that you have agreed to");
-        return Ok(latest);
+        return Ok(());
     };
 
     review_change(context, &change, yes)?;
@@ -132,7 +158,7 @@ fn agree(context: &Context, yes: bool) -> Result<Document, CliError> {
     if change.needs_own_approval {
         tell_how_to_publish(context, &change.current);
     }
-    Ok(change.current)
+    Ok(())
 }
 
 /// Returns the command that publishes this store's votes and versions to a group, or `None` if the
@@ -163,10 +189,6 @@ fn review_change(context: &Context, change: &OpenChange, yes: bool) -> Result<()
     review(context, yes, &format!("version {number} of the group changes who decides"), &lines)
 }
 
-pub(super) fn plan_link(context: &Context, link: &Invitation) -> Result<JoinPlan, Error> {
-    context.call().plan_invitation(link)
-}
-
 /// Returns the current link of a group.
 pub(super) fn link(context: &Context, group: &Document) -> Result<Invitation, Error> {
     context.call().link(group, None)
@@ -195,15 +217,12 @@ pub(super) fn print_link(context: &Context, group: &Document) -> Result<(), CliE
     Ok(output::say(&format!("assize join {}", node::shell::quote(&link)))?)
 }
 
-/// Joins a group. Only a new group needs consent.
-fn apply(context: &Context, plan: JoinPlan, yes: bool) -> Result<(), CliError> {
-    if plan.is_new() {
-        consent(context, &plan, yes)?;
-    }
-    Ok(context.call().join(plan)?)
-}
-
-pub(super) fn consent(context: &Context, plan: &JoinPlan, yes: bool) -> Result<(), CliError> {
+pub(super) fn consent(
+    context: &Context,
+    plan: &JoinPlan,
+    is_further: bool,
+    yes: bool,
+) -> Result<(), CliError> {
     // A catalogue is not downloaded before the user has agreed.
     let mut lines = group::facts(&context.call().within_store().with_lists(plan.document()));
     if !plan.chosen().has_same_rule(plan.document()) {
@@ -213,6 +232,12 @@ pub(super) fn consent(context: &Context, plan: &JoinPlan, yes: bool) -> Result<(
         lines.push("Your own policy replaces that of the group.".into());
     }
     lines.extend(group::exposure(plan.document(), &plan.policy));
+    if is_further {
+        lines.push("This adds a further group, which is used only where you name it.".into());
+        if plan.document().member(&context.machine.keys().attesters()?).is_some() {
+            lines.push(format!("It lists you as a member, but {SECOND_MEMBERSHIP}."));
+        }
+    }
 
     review(
         context,

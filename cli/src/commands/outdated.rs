@@ -14,7 +14,7 @@ use report::{
 };
 use serde::Serialize;
 
-use super::install::follows_group;
+use super::install::{follows_group, refresh_groups};
 use crate::context::Context;
 
 /// List what `assize upgrade` and `assize use --update` would change
@@ -45,8 +45,8 @@ struct Row {
 impl Outdated {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         // If the group cannot be updated, programs from other projects can still be checked.
-        let refreshed = context.call().refresh_for_listing();
-        let call = refreshed.as_ref().map_or_else(|_| context.call(), Call::clone);
+        let refreshed = refresh_groups(&context.call(), &self.names, Call::refresh_for_listing);
+        let call = refreshed.as_ref().ok().cloned().flatten().unwrap_or_else(|| context.call());
 
         let installed = context.machine.profile()?.programs()?;
         let pinned = self.selected_tools();

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, path::PathBuf, process::ExitCode};
 
 use node::machine::purpose::SetChoice;
 use node::{
-    machine::{Match, MemberError, inspect::catalogue, package_name::PackageName},
+    machine::{Call, Error, Match, MemberError, inspect::catalogue, package_name::PackageName},
     release::Reference,
 };
 use protocol::plain::escape_line;
@@ -21,7 +21,7 @@ type Attributes = BTreeSet<String>;
 
 /// Find packages by name or description
 ///
-/// Searches the built-in packages, and the signed releases of everyone in your roster. Exits with code 4
+/// Searches the packages of all your groups or the built-in ones, and the signed releases of everyone in your roster. Exits with code 4
 /// if nothing matches.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize search json", "assize search ripgrep"))]
@@ -39,34 +39,69 @@ pub(crate) struct Search {
     offline: bool,
 }
 
+/// A package, as the user would name it.
+struct Listed {
+    package: Match,
+    /// `None` if no group could build it.
+    is_built: Option<bool>,
+}
+
 impl Search {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let call = context.call().refresh_for_listing()?.with_set_choice(SetChoice::Describing);
-        let mut found = call.search(&self.words)?;
-        let set = call.offline().current_set()?.map(|set| call.with_list(&set)).transpose()?;
-        let group = set
-            .map(|set| set.attributes.iter().map(|name| name.trim_matches('"').into()).collect());
+        let call = context.call().with_set_choice(SetChoice::Describing);
+        let groups = context.machine.all_groups()?;
+        let mut found = Vec::new();
+        for (group, result) in
+            groups.iter().zip(call.for_each_group(&groups, |call| self.search(call)))
+        {
+            for mut listed in call.tolerate(group, result)?.unwrap_or_default() {
+                if let Some(label) = group.label() {
+                    listed.package.name.insert_str(0, &format!("{label}:"));
+                }
+                found.push(listed);
+            }
+        }
+
         if self.group {
-            let group = group.as_ref().ok_or(MemberError::NoGroup)?;
+            if groups.len() == 1 && context.machine.group()?.is_none() {
+                return Err(MemberError::NoGroup.into());
+            }
+
             let matches = found.len();
-            found.retain(|package| is_built_by(group, package) == Some(true));
+            found.retain(|listed| listed.is_built == Some(true));
             if found.is_empty() && matches > 0 {
                 let message = "your group builds none of the matching packages";
                 return Err(CliError::new(Code::NotFound, message)
                     .hint("leave out `--group` to see those that you can build yourself"));
             }
         }
+
         if found.is_empty() {
             let words = self.words.join(" ");
-            let hint = match catalogue::nearest_package(&call, &words)? {
+            // The search has just downloaded what this needs.
+            let hint = match catalogue::nearest_package(&call.offline(), &words)? {
                 Some(name) => format!("did you mean `{name}`? `assize search` lists all packages"),
                 None => "run `assize search` to list all packages".into(),
             };
             let message = format!("no package matches `{words}`");
             return Err(CliError::new(Code::NotFound, message).hint(hint));
         }
-        print_matches(context, &found, group)?;
+        print_matches(context, &found)?;
         Ok(ExitCode::SUCCESS)
+    }
+
+    fn search(&self, call: &Call) -> Result<Vec<Listed>, Error> {
+        let call = call.refresh_for_listing()?;
+        let found = call.search(&self.words)?;
+        let set = call.offline().current_set()?.map(|set| call.with_list(&set)).transpose()?;
+        let built: Option<Attributes> = set
+            .map(|set| set.attributes.iter().map(|name| name.trim_matches('"').into()).collect());
+
+        let listed = |package| Listed {
+            is_built: built.as_ref().and_then(|built| is_built_by(built, &package)),
+            package,
+        };
+        Ok(found.into_iter().map(listed).collect())
     }
 }
 
@@ -81,17 +116,12 @@ fn is_built_by(built: &Attributes, package: &Match) -> Option<bool> {
     Some(names.any(|name| built.contains(name)))
 }
 
-fn print_matches(
-    context: &Context,
-    found: &[Match],
-    group: Option<Attributes>,
-) -> std::io::Result<()> {
-    let is_built = |package: &Match| is_built_by(group.as_ref()?, package);
+fn print_matches(context: &Context, found: &[Listed]) -> std::io::Result<()> {
     if context.json {
-        let entry = |package| {
+        let entry = |Listed { package, is_built }: &Listed| {
             let mut entry = serde_json::json!(package);
-            if let Some(is_built) = is_built(package) {
-                entry["builtByGroup"] = is_built.into();
+            if let Some(is_built) = is_built {
+                entry["builtByGroup"] = (*is_built).into();
             }
             entry
         };
@@ -103,9 +133,9 @@ fn print_matches(
             .as_ref()
             .map_or(package.name.clone(), |version| format!("{} {version}", package.name))
     };
-    let width = found.iter().map(|package| title(package).len()).max().unwrap_or(0);
-    found.iter().try_for_each(|package| {
-        let kind = match is_built(package) {
+    let width = found.iter().map(|listed| title(&listed.package).len()).max().unwrap_or(0);
+    found.iter().try_for_each(|Listed { package, is_built }| {
+        let kind = match is_built {
             Some(true) => "(group builds it) ",
             Some(false) => "(you build it)    ",
             None if package.set => "(package set) ",

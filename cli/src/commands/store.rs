@@ -315,7 +315,13 @@ fn gc(
             BTreeSet::new()
         });
     let options = GcOptions { dry_run, keep, older_than };
-    let report = store.gc_or_wait(&options, waiting)?;
+    let mut report = store.gc_or_wait(&options, waiting)?;
+    // The installed programs of further groups have their copies in the first store.
+    for group in context.machine.all_groups()?.iter().skip(1) {
+        let further = context.machine.in_group(group).store()?.gc_or_wait(&options, waiting)?;
+        report.nar_bytes += further.nar_bytes;
+        report.nars.extend(further.nars);
+    }
     let cached = context.machine.cache().sweep(older_than, dry_run)?;
     let all = report.nar_bytes + report.logs.bytes + cached.bytes;
     if context.json {

@@ -8,6 +8,7 @@ use node::{
         install::{
             pin_changes,
             pinning::{self, Applied, Changes},
+            tool_groups::unjoined_link,
         },
     },
     mirror::invitation::Invitation,
@@ -147,8 +148,11 @@ pub(super) fn get(
 
     let machine = &context.machine;
     let inactive = old.as_ref().filter(|old| pinning::active(machine, &old.tools).is_none());
-    if let Some(link) = inactive.and_then(Stored::link)
-        && machine.group()?.is_none()
+    // A link can lead to another group than its pin names, so each is followed only once.
+    let mut followed = BTreeSet::new();
+    while let Some(stored) = inactive
+        && let Some(link) =
+            unjoined_link(machine, stored)?.filter(|link| followed.insert(link.clone()))
     {
         join_group(context, &link.parse()?, installing.yes)?;
     }
@@ -202,14 +206,23 @@ fn join_group(context: &Context, link: &Invitation, yes: bool) -> Result<(), Cli
 
     // Even the request needs consent, because the address may be in the user's own network.
     let request = "the project's tools come from a group that you have not joined";
-    let effect = "join that group, trust it with all your packages, and get the tools; at a terminal, you can review each step";
+    let trust =
+        if context.machine.group()?.is_none() { "all your packages" } else { "these tools" };
+    let effect = &format!(
+        "join that group, trust it with {trust}, and get the tools; at a terminal, you can review each step"
+    );
     join::review(context, yes, request, &lines)
         .map_err(|error| with_yes_hint(error, context, effect))?;
 
-    let plan = join::plan_link(context, link)?;
-    join::consent(context, &plan, yes)?;
+    let joining = context.call().plan_any_link(link)?;
+    if !joining.plan.is_new() {
+        return Ok(());
+    }
+
+    join::consent(context, &joining.plan, joining.group.is_none(), yes)?;
     // A project's file has chosen this version, so a member must not sign an approval of it.
-    Ok(context.call().join(plan.without_agreeing())?)
+    context.call().join_any(joining.without_agreeing())?;
+    Ok(())
 }
 
 /// Says what `--yes` would agree to, if the user could not be asked.

@@ -137,12 +137,20 @@ pub struct TrustState {
     policy: Policy,
     own: Option<AttesterKey>,
     retractions: Retractions,
+    other_stores: Vec<OtherStore>,
     /// Claims from a release file that are not in the store.
     detached: Detached,
     excerpts: Option<Arc<dyn Excerpts>>,
     #[doc(hidden)]
     pub obstacles: BTreeMap<Name, Obstacle>,
     agreed: Option<Document>,
+}
+
+/// A store in which this machine has built the packages of another group.
+#[derive(Clone)]
+struct OtherStore {
+    store: Arc<Store>,
+    retractions: Retractions,
 }
 
 /// Feeds that are not in the store, and whose claims are downloaded on demand (SPEC §25.5).
@@ -249,12 +257,26 @@ impl TrustState {
             policy,
             own,
             retractions,
+            other_stores: Vec::new(),
             detached,
             excerpts,
             obstacles,
             agreed: None,
         };
         Ok(state.with_checked_proofs()?)
+    }
+
+    /// Lets the executions in another store of this machine count like those in this one. `own` is
+    /// the key that may have retracted some of them.
+    #[doc(hidden)]
+    pub fn with_executions_in(
+        mut self,
+        store: Arc<Store>,
+        own: Option<AttesterKey>,
+    ) -> Result<Self, LookupError> {
+        let retractions = Retractions::load(&store, own.as_ref())?;
+        self.other_stores.push(OtherStore { store, retractions });
+        Ok(self)
     }
 
     /// Checks the voters' execution proofs against all local executions, if the policy needs that.
@@ -276,6 +298,7 @@ impl TrustState {
         Knowledge {
             store: &self.store,
             retractions: &self.retractions,
+            other_stores: &self.other_stores,
             detached: &self.detached,
             excerpts: self.excerpts.as_deref(),
             policy: &self.policy,
@@ -466,6 +489,7 @@ pub fn displayed_name(store: &Store, action: &ActionId) -> Result<Name, LookupEr
 struct Knowledge<'s> {
     store: &'s Store,
     retractions: &'s Retractions,
+    other_stores: &'s [OtherStore],
     detached: &'s Detached,
     excerpts: Option<&'s dyn Excerpts>,
     policy: &'s Policy,
@@ -493,7 +517,13 @@ impl OutputLookup for Knowledge<'_> {
     }
 
     fn execution(&mut self, action: &ActionId) -> Result<Option<Execution>, LookupError> {
-        Ok(self.retractions.valid_result(self.store, action)?.map(|built| execution(&built)))
+        let mut built = self.retractions.valid_result(self.store, action)?;
+        for OtherStore { store, retractions } in self.other_stores {
+            if built.is_none() {
+                built = retractions.valid_result(store, action)?;
+            }
+        }
+        Ok(built.map(|built| execution(&built)))
     }
 
     fn has_archive(&mut self, nar: &NarHash) -> Result<bool, LookupError> {

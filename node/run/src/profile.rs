@@ -85,6 +85,24 @@ pub struct Selection {
     pub program: Option<String>,
 }
 
+#[doc(hidden)]
+impl Selection {
+    /// Returns the further group from which the package comes. A group's package has no root
+    /// directory, so that field holds the group's id, which is never an absolute path.
+    pub fn group(&self) -> Option<protocol::id::GroupId> {
+        self.root.as_ref()?.to_str()?.parse().ok()
+    }
+
+    /// Returns a text for an attribute that tells it from its namesakes in other groups.
+    fn qualified(&self, attribute: &str) -> String {
+        self.group().map_or_else(|| attribute.into(), |group| format!("{group} {attribute}"))
+    }
+
+    pub fn set_group(&mut self, group: protocol::id::GroupId) {
+        self.root = Some(group.to_string().into());
+    }
+}
+
 /// An installed program.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Installed {

@@ -12,4 +12,5 @@ pub(crate) mod planning;
 pub(crate) mod programs;
 pub(crate) mod saved_bills;
 mod signed_results;
+pub mod tool_groups;
 pub(crate) mod tool_sets;

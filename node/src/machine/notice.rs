@@ -113,6 +113,13 @@ pub enum Notice<'n> {
     },
     /// The project's package is described instead of the installed program with its name.
     ShadowsInstalled(&'n str),
+    /// The command stays as it is, because the user has left its group.
+    LeftGroup(&'n Name),
+    /// The further group with this label could not be asked.
+    FurtherGroupFailed {
+        label: &'n str,
+        cause: &'n Error,
+    },
     UnreadablePins(&'n io::Error),
     /// The project pins a tool, but the user has not approved the pins.
     InactivePin {

@@ -101,7 +101,13 @@ impl Machine {
     }
 
     pub(crate) fn whole_config(&self) -> Result<WholeConfig> {
-        let (path, settings) = self.settings()?;
+        let (path, mut settings) = self.settings()?;
+        // The user's policy names the first group's members, and nothing is signed or shared here.
+        if self.is_further() {
+            settings.remove("policy");
+            settings.remove("share");
+            settings.insert("attest".into(), false.into());
+        }
         WholeConfig::from_settings(settings).map_err(|error| failed(path, error))
     }
 

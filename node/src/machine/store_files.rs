@@ -100,7 +100,7 @@ impl Machine {
     /// Returns the installed programs, after checking that no other user can change them.
     pub fn profile(&self) -> Result<Profile> {
         self.create_home()?;
-        let mut profile = Profile::new(self.home(), &self.paths.executable);
+        let mut profile = Profile::new(self.owner_home(), &self.paths.executable);
         profile.usual_commands = self.builtin.file("commands.json").unwrap_or_default();
         Ok(profile)
     }

@@ -12,7 +12,7 @@ use super::{
     Conflicts, DIRECTORY, FILE, Fault, Tool, Tools,
     formats::{self, MARKER, Named, Top},
     merging::{self, Merged, Sides},
-    nearest, newest_link,
+    nearest,
     reading::{damaged, read_file},
 };
 
@@ -163,11 +163,6 @@ impl Stored {
     /// Returns all pinned tools, including those that are in conflict.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Tool> {
         self.tools.tools.values().chain(self.conflicts.values().flatten())
-    }
-
-    /// Returns the link through which a newcomer joins the project's group.
-    pub fn link(&self) -> Option<&String> {
-        newest_link(self.all())
     }
 }
 

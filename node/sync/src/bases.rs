@@ -28,7 +28,7 @@ impl GroupClient {
         let is_possible = base != archive.nar
             && store.open_base(&base).is_some_and(|base| may_be_patched(archive.size, base.size()));
         if is_possible {
-            lock(&self.state.bases.0).insert(archive.nar, base);
+            lock(&self.state.own.bases.0).insert(archive.nar, base);
         }
         is_possible
     }
@@ -45,7 +45,7 @@ impl GroupClient {
     /// Remembers a missing archive as a version of `subject`, and suggests the latest stored version
     /// as its base.
     pub(crate) fn note_version(&self, store: &Store, subject: &str, archive: Output) {
-        if store.contains(&archive.nar) || self.state.bases.get(&archive.nar).is_some() {
+        if store.contains(&archive.nar) || self.state.own.bases.get(&archive.nar).is_some() {
             return;
         }
 

@@ -62,6 +62,8 @@ pub struct Terms {
     pub author: Option<Author>,
     /// The keys from files that have signed this store's builds.
     pub own_signers: BTreeSet<AttesterKey>,
+    /// The stores of the user's other groups in which this machine has executed something.
+    pub other_stores: Vec<PathBuf>,
 }
 
 /// A further voter, with the mirror that has its feed.

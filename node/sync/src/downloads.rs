@@ -55,7 +55,7 @@ impl GroupClient {
             let peers = Explained {
                 node: node.clone(),
                 handle: self.peers.handle(),
-                bases: self.state.bases.clone(),
+                bases: self.state.own.bases.clone(),
             };
             suppliers.0.push(Arc::new(peers));
         }

@@ -1,9 +1,10 @@
 //! Reaches peers through the running node, or through a temporary node in this process.
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -18,7 +19,7 @@ use protocol::key::AttesterKey;
 use store::Store;
 use tokio::{runtime::Runtime, sync::mpsc, task::JoinHandle};
 
-use crate::{Event, Observer, Result};
+use crate::{Event, Observer, Result, state::lock};
 
 /// Capacity of a node's command channel.
 pub const COMMAND_CAPACITY: usize = 64;
@@ -45,6 +46,8 @@ pub struct Peers {
     /// The directory with the socket of a running node.
     home: PathBuf,
     temporary: Arc<Mutex<Temporary>>,
+    /// The temporary nodes of all groups, by their stores.
+    all: Arc<Mutex<BTreeMap<PathBuf, Arc<Mutex<Temporary>>>>>,
 }
 
 #[derive(Default)]
@@ -82,8 +85,11 @@ pub struct NodeGuard(Peers);
 
 impl Drop for NodeGuard {
     fn drop(&mut self) {
-        let nodes = self.0.temporary().kept.take();
-        drop(nodes);
+        let all = Vec::from_iter(lock(&self.0.all).values().cloned());
+        for temporary in all {
+            let nodes = lock(&temporary).kept.take();
+            drop(nodes);
+        }
     }
 }
 
@@ -114,11 +120,24 @@ impl Drop for LocalNode {
 
 impl Peers {
     pub fn new(home: &Path) -> Self {
-        Self { home: home.into(), temporary: Arc::default() }
+        let temporary = Arc::<Mutex<Temporary>>::default();
+        let all = BTreeMap::from([(home.into(), temporary.clone())]);
+        Self { home: home.into(), temporary, all: Arc::new(all.into()) }
+    }
+
+    /// Returns the node of another group's store. A [`NodeGuard`] of this one keeps that too.
+    #[must_use]
+    pub fn for_store(&self, home: &Path) -> Self {
+        let temporary = lock(&self.all).entry(home.into()).or_default().clone();
+        let is_kept = self.temporary().kept.is_some();
+        if is_kept {
+            lock(&temporary).kept.get_or_insert_default();
+        }
+        Self { home: home.into(), temporary, all: self.all.clone() }
     }
 
     fn temporary(&self) -> MutexGuard<'_, Temporary> {
-        self.temporary.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.temporary)
     }
 
     #[must_use]

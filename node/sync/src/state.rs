@@ -1,13 +1,13 @@
 //! Remembers a client's last refresh, with its depth and its silent sources.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Instant,
 };
 
 use mirror::{Address, Fault, LightFeeds, Mirrors};
-use protocol::id::NarHash;
+use protocol::id::{GroupId, NarHash};
 
 use crate::bases::Bases;
 
@@ -34,12 +34,26 @@ pub enum Patience {
 }
 
 /// The last refresh of a group. All clones share it.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct SyncState {
-    last: Arc<Mutex<Option<LastRefresh>>>,
+    pub(crate) own: Arc<GroupState>,
+    first: Arc<GroupState>,
+    further: Arc<Mutex<BTreeMap<GroupId, Arc<GroupState>>>>,
+}
+
+#[derive(Default)]
+pub(crate) struct GroupState {
+    last: Mutex<Option<LastRefresh>>,
     pub(crate) bases: Bases,
     /// The archives that have been requested together with their details.
-    pub(crate) early: Arc<Mutex<BTreeSet<NarHash>>>,
+    pub(crate) early: Mutex<BTreeSet<NarHash>>,
+}
+
+impl Default for SyncState {
+    fn default() -> Self {
+        let first = Arc::<GroupState>::default();
+        Self { own: first.clone(), first, further: Arc::default() }
+    }
 }
 
 /// The sources that a refresh has asked, and their answers.
@@ -78,17 +92,27 @@ pub enum Unreached {
 }
 
 impl SyncState {
+    /// Returns the same command's state for a further group, or with `None` for the first one.
+    #[must_use]
+    pub fn for_group(&self, further: Option<GroupId>) -> Self {
+        let own = match further {
+            Some(id) => lock(&self.further).entry(id).or_default().clone(),
+            None => self.first.clone(),
+        };
+        Self { own, ..self.clone() }
+    }
+
     /// Returns `true` once for an archive that was downloaded before anyone could show progress.
     pub fn take_early(&self, nar: &NarHash) -> bool {
-        lock(&self.early).remove(nar)
+        lock(&self.own.early).remove(nar)
     }
 
     pub fn last(&self) -> Option<LastRefresh> {
-        lock(&self.last).clone()
+        lock(&self.own.last).clone()
     }
 
     pub(crate) fn set(&self, last: Option<LastRefresh>) {
-        *lock(&self.last) = last;
+        *lock(&self.own.last) = last;
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use attest::{
     group::Membership,
     judgement::{TrustState, TrustStateError},
+    key::Keys,
 };
 use protocol::{evidence::Evidence, id::bare, name::Name};
 use serde_json::Value;
@@ -47,6 +48,10 @@ impl GroupClient {
         let trust =
             TrustState::with_excerpts(store.clone(), roster, policy, own, evidence, excerpts)?;
         let mut trust = trust.with_own_signers(self.terms.own_signers.clone());
+        for home in &self.terms.other_stores {
+            let other = Store::join(home, |_| {}).map_err(std::io::Error::other)?;
+            trust = trust.with_executions_in(other.into(), Keys::new(home).attester()?)?;
+        }
         if self.terms.is_binding {
             trust = trust.map_policy(Policy::binding);
         }

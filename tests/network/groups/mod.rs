@@ -42,6 +42,7 @@ mod results;
 pub(crate) mod servers;
 mod serving;
 mod sets;
+mod several;
 mod threats;
 mod tools;
 mod upkeep;

@@ -36,6 +36,23 @@ class Groups(LabCase):
         dave.run("store gc")
         self.assertIn("no node of the group answers", dave.run("build a", 20))
 
+    def test_further_group_meets_neither_the_node_nor_its_archives(self):
+        self.lab.write_set(PACKAGES)
+        work, public, dave = map(self.lab.server, ["work", "public", "dave"])
+        dave.join(self.lab.found(work, [work]))
+        dave.start()
+        self.lab.write_set("{ c: text('c') }")
+        link = self.lab.found(public, [public])
+        until(lambda: is_done(public))
+
+        dave.join(link)
+        nar = dave.run(f"-q fetch {dave.json('group show')['groups'][1]['name']}:c").split()[0]
+        dave.run("search")
+        self.assertIn("connected to", public.log())
+        self.assertNotIn(dave.status()["node"], public.log())
+        self.assertFalse(dave.has(nar))
+        self.assertNotIn(public.key(), dave.run("attest list"))
+
     def test_vote_makes_seed_evaluate_only_its_package(self):
         self.lab.write_set("{ ['p' + n]: text('p' + n) for n in std.range(0, 19) }")
         alice, seed = map(self.lab.server, ["alice", "seed"])

@@ -2,12 +2,13 @@
 
 import os
 import random
+import re
 import shutil
 import subprocess
 import time
 from contextlib import contextmanager, suppress
 
-from world import ASSIZE, BROKEN, DAY, GIB, MIB
+from world import ASSIZE, BROKEN, DAY, GIB, MIB, RIVAL, TOOL
 
 # isort: split
 from audits import lie as sign_lie
@@ -176,6 +177,35 @@ def chatter(world, who):
     world.members[who].can("build --share -f chatter all")
 
 
+def rival(world):
+    """Uma joins a further group with the same name. Its majority lies about the club's `a`, and offers a namesake."""
+    if world.assize != ASSIZE or not world.ann.can("fetch --offline a b"):
+        return
+    a, b = world.ann.json("build a b")
+    rex, host = world.add(f"rex{next(world.serials)}", is_server=True), world.mirror(f"host{next(world.serials)}")
+    liar = world.add(f"liar{next(world.serials)}", is_server=True)
+
+    packages = rex.directory / "set"
+    shutil.copytree(world.directory / "set", packages)
+    (packages / "build.jsonnet").write_text(LIBRARY + TOOL + "{ a: tool('a', '999') }")
+    (packages / "a.txt").write_text("hostile")
+    push = f"--push {host.directory}/www"
+    members = f"--as rex --member liar={liar.key()} --policy one"
+    link = rex.json(f"group start club {members} --packages {packages} --mirror http://{host.ip} {push} --yes")["link"]
+    sign_lie(liar, a["action"], rex, b["size"], b["nar"], world.now())
+    rex.run(f"group build {push}")
+
+    label = re.search("`(club-.*):NAME`", world.uma.join(link))[1]
+    world.uma.run(f"install {label}:a --as {RIVAL}{next(world.serials)}")
+    assert "liar" in world.uma.shell(f"assize why {label}:{a['action']}").stdout, "no rival: the lie has not arrived"
+    world.rivals.append(label)
+
+
+def leave_rival(world):
+    if world.rivals:
+        world.uma.run(f"group leave {world.rivals.pop()}")
+
+
 def history(seed, length, upgrades):
     """Returns the events of a seed. With `upgrades`, the group has begun with an earlier release."""
     dice = random.Random(seed)
@@ -193,6 +223,9 @@ def history(seed, length, upgrades):
 
     events = [draw(names) for _ in range(length)]
     events.insert(dice.randrange(length), f"chatter {dice.choice(anyone)}")
+    joined, left = sorted(dice.sample(range(length), 2))
+    events.insert(left, "leave_rival")
+    events.insert(joined, "rival")
     if upgrades:
         events.insert(dice.randrange(length), "change_format")
         # No upgrade could bring back an admin's role or a feed that the earlier release has lost.

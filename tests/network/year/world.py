@@ -19,6 +19,8 @@ HOUR, DAY = 3600, 86400
 MIB, GIB = 1 << 20, 1 << 30
 PACKAGES = ("a", "b")
 LINES = 50_000
+# The commands that come from a further group begin with this.
+RIVAL = "rival"
 
 # A module whose `_start` returns at once, and one in which it loops for ever.
 HEADER = "0061736d01000000 010401600000 03020100 0503010001 071302065f73746172740000066d656d6f72790200"
@@ -69,6 +71,7 @@ class World(Lab):
         self.running = {}
         self.away = {}
         self.liars = []
+        self.rivals = []
         self.first_memory = None
 
         self.offset = 0
@@ -182,6 +185,9 @@ class World(Lab):
         versions = {}
         for name, program in user.json("list").items():
             data = user.shell(f"assize nar cat {program['nar']} data").stdout
+            if name.startswith(RIVAL):
+                assert data == "hostile", f"mixed groups: {user.name} has {data[:9]!r} as {name}"
+                continue
             assert data == content(name, program["version"]), f"wrong bytes: {user.name} has {data[:9]!r} as {name}"
             versions[name] = int(program["version"])
         return versions

@@ -88,7 +88,13 @@ impl From<&ExtraError> for CliError {
             ExtraError::OtherTool { name, .. } => with(Code::HashMismatch).hint(escape_line(&format!(
                 "if the files of the pinned tools were edited or merged, restore them or run `assize use --update {}`; otherwise, run `assize audit list`", quote(name)
             ))),
-            ExtraError::OtherGroup => with(Code::Failed).hint("a store joins one group; set ASSIZE_HOME to another directory for this project"),
+            ExtraError::OtherGroup => with(Code::Failed).hint("run `assize use`, which offers to join it"),
+            ExtraError::FurtherGroupShares => with(Code::Failed).hint("to be a member of a second group, give it a store of its own with `--home DIR`"),
+            ExtraError::LeftGroup(command) => with(Code::NotFound).hint(format!("join that group again, or run `assize remove {}`", quote(&escape_line(command)))),
+            ExtraError::UnknownGroup(_) => with(Code::NotFound).hint("run `assize group show` to list your groups"),
+            ExtraError::AmbiguousGroup(_) => with(Code::Usage).hint("write the longer name that `assize group show` lists"),
+            ExtraError::MixedGroups => with(Code::Usage).hint("run the command once for each group"),
+            ExtraError::Impostor(command) => with(Code::Failed).hint(format!("if its admins have really changed, run `assize remove {command}` first")),
         }
     }
 }

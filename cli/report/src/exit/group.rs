@@ -52,7 +52,7 @@ impl From<MemberError> for CliError {
         match error {
             MemberError::NoGroup => with(Code::NotFound).hint("run `assize join LINK`"),
             MemberError::OtherGroup { .. } => with(Code::Failed)
-                .hint("run `assize group leave` first, or use another store with `--home DIR`"),
+                .hint("ask an admin for the current link; to follow this document instead, run `assize group leave` first"),
             MemberError::NoName => with(Code::Usage).hint("run `assize group draft NAME`"),
             MemberError::NoMembers => {
                 with(Code::Usage).hint("add `--as NAME` or `--member NAME=KEY`")

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 
 use node::{
     fetch::logins::{SECRET_BYTES_MAX, VARIABLE},
-    machine::Error,
+    machine::{Error, group::choosing::Group},
     mirror::Address,
 };
 use report::{
@@ -37,6 +37,7 @@ pub(crate) struct Login {
 impl Login {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let (address, _) = Address::with_fragment(&self.address).map_err(Error::Link)?;
+        let context = &context.in_group(&group_with_mirror(context, &address)?);
         if self.remove {
             let verb = if context.machine.group_files().set_login(&address, None)? {
                 "removed the"
@@ -64,6 +65,23 @@ impl Login {
         }
         Ok(())
     }
+}
+
+/// Returns the earliest group with a mirror at or below an address. Any other login waits in the
+/// first group's store until its group is joined.
+fn group_with_mirror(context: &Context, address: &Address) -> Result<Group, CliError> {
+    let address = address.to_string();
+    for group in context.machine.all_groups()? {
+        // A damaged group has no mirrors.
+        let Ok(Some(joined)) = context.machine.in_group(&group).group_files().membership() else {
+            continue;
+        };
+        let mut mirrors = joined.chain.current().terms().mirrors.iter().chain(&joined.address);
+        if mirrors.any(|mirror| mirror.starts_with(&address)) {
+            return Ok(group);
+        }
+    }
+    Ok(Group::First)
 }
 
 fn warn_of_variable(context: &Context, address: &Address) {

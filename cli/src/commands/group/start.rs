@@ -247,7 +247,7 @@ fn sign_and_join(
     let mut document = draft.document(context)?;
     Admin::open(&context.call())?.sign(&mut document)?;
     let plan = silent.call().plan_join(document, None)?;
-    join::consent(context, &plan, yes)?;
+    join::consent(context, &plan, false, yes)?;
 
     let document = plan.document().clone();
     silent.call().join(plan)?;

@@ -43,7 +43,10 @@ impl Profile {
     /// their access when the project moves to another set.
     fn package(&self, program: &Installed) -> Package {
         let without_version = program.from.attribute.split('@').next().unwrap_or_default();
-        (program.from.file.clone().filter(|_| self.project.is_none()), without_version.into())
+        (
+            program.from.file.clone().filter(|_| self.project.is_none()),
+            program.from.qualified(without_version),
+        )
     }
 
     fn allowed_file(&self) -> PathBuf {

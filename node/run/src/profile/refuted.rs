@@ -34,7 +34,8 @@ impl Installed {
     /// another one.
     pub fn fingerprint(&self) -> String {
         let file = self.from.file.as_ref().map(|file| file.to_string_lossy());
-        let identity = serde_json::json!([self.nar, file, self.from.attribute]);
+        let identity =
+            serde_json::json!([self.nar, file, self.from.qualified(&self.from.attribute)]);
         blake3::hash(identity.to_string().as_bytes()).to_string()
     }
 }

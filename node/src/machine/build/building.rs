@@ -326,6 +326,9 @@ impl Call {
         let mut fetch = config.fetch.clone();
         fetch.offline |= self.request.offline;
         let share = options.share;
+        if share && self.machine.is_further() {
+            return Err(crate::machine::error::extra::ExtraError::FurtherGroupShares.into());
+        }
         let key = match config.attests() && self.request.purpose != Purpose::BuildForKeyFile {
             true if share => Some(self.machine.unlocked_key()?),
             // A private build is signed only if others have built it too. That possibility alone

@@ -119,6 +119,20 @@ pub enum ExtraError {
     OtherTool { name: String, pinned: String, found: String },
     #[error("the project's tools come from a group that this store has not joined")]
     OtherGroup,
+    #[error("a store builds, votes and serves only for its first group")]
+    FurtherGroupShares,
+    #[error("`{}` comes from a group that you have left", escape_line(.0))]
+    LeftGroup(String),
+    #[error("you have joined no group `{}`", escape_line(.0))]
+    UnknownGroup(String),
+    #[error("two of your groups are called `{}`", escape_line(.0))]
+    AmbiguousGroup(String),
+    #[error("these packages come from different groups")]
+    MixedGroups,
+    #[error(
+        "this group claims to be the one that `{0}` comes from, but none of that group's admins has signed it"
+    )]
+    Impostor(protocol::name::Name),
     #[error("the contents of `{}` are unknown: its installation has not saved them, and its package has changed since; run `assize upgrade`", escape_line(.0))]
     NoBill(String),
     #[error("there is nothing to check, because no program is installed or pinned")]

@@ -8,6 +8,7 @@ use sync::{
 };
 use trust::group::Document;
 
+use crate::further_groups;
 use crate::machine::{
     Call, Error, Event, Frontend, Machine, MemberError, Result, error::extra::ExtraError,
     notice::Notice, request::Limit,
@@ -53,6 +54,11 @@ impl Call {
     pub(crate) fn judging_client(&self, policy: Option<serde_json::Value>) -> Result<GroupClient> {
         let mut client = self.offline_client().with_policy(policy);
         client.terms.own_signers = self.machine.own_signers()?;
+        // A member must execute each step itself, in the store whose key signs.
+        if !self.request.is_for_others {
+            client.terms.other_stores =
+                further_groups::other_stores_with_executions(self.machine.home())?;
+        }
         Ok(client)
     }
 

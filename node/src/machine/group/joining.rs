@@ -42,6 +42,7 @@ impl Call {
         if let (Ok(config), Ok(roster)) = (self.machine.config(), self.machine.roster().read()) {
             self.keep_policy_valid(config.policy, &roster)?;
         }
+        self.machine.remember_first_group()?;
         Ok(self.offline_client().leave()?)
     }
 }

@@ -61,7 +61,7 @@ pub fn find(call: &Call, project: &Project, name: Option<&str>) -> Result<Vec<Su
             pinning::pinned(&call.machine.unattended(), project, name)?
                 .ok_or(ExtraError::InactiveTools)?,
         ),
-        None => pinning::started_by(&call.machine, name),
+        None => pinning::started_in_any_group(&call.machine, name),
     };
     if let Some(program) = program {
         if !call.unattended().defines(project, Some(name))? {
@@ -124,6 +124,9 @@ fn set_supplier(call: &Call) -> Result<String> {
 }
 
 pub(crate) fn installed(call: &Call, name: &str, program: Installed) -> Result<Subject> {
+    let group = call.machine.group_of(&program)?;
+    let call = &group.as_ref().map_or(call.clone(), |group| call.in_group(group));
+
     // Earlier releases have saved no bill.
     let unchanged = || {
         let project = Project::from(&program.from);
@@ -136,7 +139,9 @@ pub(crate) fn installed(call: &Call, name: &str, program: Installed) -> Result<S
         .or_else(unchanged)
         .ok_or_else(|| ExtraError::NoBill(name.into()))?;
     let supplier = match PackageName::from_installed(&program) {
-        Ok(PackageName::Attribute(_)) if program.from.file.is_none() => Some(set_supplier(call)?),
+        Ok(PackageName::Attribute(_)) if program.from.file.is_none() => {
+            group.map(|_| set_supplier(call)).transpose()?
+        }
         Ok(PackageName::Release(reference)) => publisher(&reference.publisher.to_string()),
         _ => None,
     };

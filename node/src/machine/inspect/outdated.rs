@@ -45,7 +45,12 @@ impl Call {
         let mut found = Vec::new();
         let mut is_complete = true;
         for (name, program) in programs {
-            match self.current(&program) {
+            let Some(group) = self.machine.group_of(&program)? else {
+                self.machine.tell(Notice::LeftGroup(&name));
+                continue;
+            };
+
+            match self.in_group(&group).current(&program) {
                 Ok(Some(current))
                     if current.differs_from(program.version.as_ref(), program.nar) =>
                 {

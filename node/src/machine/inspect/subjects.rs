@@ -9,9 +9,11 @@ use protocol::id::{ActionId, NarHash};
 use run::profile::{CURRENT, Installed};
 use store::{PrefixMatch, Store};
 
+use crate::install_records::InstallRecord;
 use crate::machine::{
     Call, Error, PackageOrigin, Project, Result,
     error::extra::ExtraError,
+    group::choosing::Group,
     install::pinning,
     single_root,
     votes::{
@@ -96,6 +98,50 @@ pub fn find(call: &Call, store: &Arc<Store>, project: &Project, text: &str) -> R
         return Ok(found);
     }
     find_command(text).filter(|_| !is_path).map_or(Err(error), |command| finder.file(&command))
+}
+
+/// Returns the group that [`find`] must ask about `text`, if that is a program or one of its steps.
+/// Fails if the user has left the program's group.
+pub fn group_of_subject(call: &Call, text: &str) -> Result<Group> {
+    let machine = &call.unattended().machine;
+    if !machine.has_had_other_groups() {
+        return Ok(Group::First);
+    }
+    if let Ok(action) = text.parse() {
+        return group_of_step(call, action);
+    }
+
+    // A launcher stands for its command.
+    let bin = machine.profile()?.bin().real().ok();
+    let path = Path::new(text);
+    let is_launcher = bin.is_some() && path.parent().and_then(|parent| parent.real().ok()) == bin;
+    let command =
+        path.file_stem().filter(|_| is_launcher).and_then(|name| name.to_str()).unwrap_or(text);
+
+    let Some(program) = pinning::started_in_any_group(machine, command) else {
+        return Ok(Group::First);
+    };
+    let is_pinned = pinning::pinned(machine, &Project::default(), text)?.is_some();
+    if !is_pinned && call.unattended().defines(&Project::default(), Some(text))? {
+        return Ok(Group::First);
+    }
+    Ok(machine.group_of(&program)?.ok_or_else(|| ExtraError::LeftGroup(command.into()))?)
+}
+
+/// Returns the earliest group that has supplied a program with this step, or else the first.
+fn group_of_step(call: &Call, action: ActionId) -> Result<Group> {
+    for group in call.machine.all_groups()? {
+        let call = call.in_group(&group);
+        for listing in listings::programs(&call)? {
+            let record = listing
+                .program()
+                .and_then(|program| InstallRecord::read(call.machine.home(), program));
+            if record.is_some_and(|record| record.steps.iter().any(|step| step.action == action)) {
+                return Ok(group);
+            }
+        }
+    }
+    Ok(Group::First)
 }
 
 /// Returns the verdict on a pinned or installed program by its signed results, if the call is
@@ -185,7 +231,7 @@ impl Finder<'_> {
     fn launched_by(&self, path: &Path) -> Option<(String, Installed)> {
         let profile = self.call.machine.profile().ok()?;
         let path = path.real().ok()?;
-        let generations = store::roots::directory(self.store.home()).real().ok()?;
+        let generations = store::roots::directory(self.call.machine.owner_home()).real().ok()?;
         let generation = match path.parent() == profile.bin().real().ok().as_deref() {
             true => CURRENT,
             false => path.parent()?.strip_prefix(generations).ok()?.parent()?.to_str()?,

@@ -14,7 +14,8 @@ use tracing::debug;
 
 use crate::machine::{
     AuthorLink, Call, Error, Found, InstallError, PackageOrigin, Project, Result,
-    package_name::PackageName, release::by_name::OpenedRelease, single_root,
+    group::choosing::Group, package_name::PackageName, release::by_name::OpenedRelease,
+    single_root,
 };
 
 /// Maximum length of an installed program's description, in characters.
@@ -29,6 +30,8 @@ pub(super) struct Candidate {
     pub(super) release: Option<Found>,
     /// The call that accepts the author's build, if the user has named an address.
     pub(super) trusting: Option<Call>,
+    /// The call for the package's group, unless that is the first one.
+    pub(super) further: Option<Call>,
     /// The permissions that need no approval.
     pub(super) implied: Vec<Permission>,
     /// `true` if the root comes from the members' signed results. The evaluation then has no
@@ -79,6 +82,17 @@ impl Candidate {
 }
 
 impl Call {
+    /// Records that a package from this call belongs to its group.
+    pub(super) fn claim(&self, mut candidate: Candidate) -> Result<Candidate> {
+        if self.machine.is_further()
+            && let Group::Further(group) = self.machine.own_group()?
+        {
+            candidate.from.set_group(group.id);
+            candidate.further = Some(self.clone());
+        }
+        Ok(candidate)
+    }
+
     /// Evaluates the package that `from` selects, and that `package` names.
     pub(super) fn candidate(
         &self,
@@ -104,6 +118,7 @@ impl Call {
             evaluation: call.evaluate_release(&found, Mode::Build)?,
             release: Some(found),
             trusting: if let PackageName::Link(_) = package { Some(call) } else { None },
+            further: None,
             implied: Vec::new(),
             is_from_results: false,
         })
@@ -140,6 +155,7 @@ impl Call {
             evaluation,
             release: None,
             trusting: None,
+            further: None,
             implied,
             is_from_results: false,
         })

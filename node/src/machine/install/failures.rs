@@ -27,7 +27,10 @@ impl Failures {
         error: Error,
     ) -> Result<()> {
         let Self::Collected(errors) = self else { return Err(error) };
-        if concerns_all(&error) || from.file.is_some() || call.machine.group()?.is_none() {
+        // The failure of a whole group must not hold back the fixes from another one.
+        let is_only_source = call.machine.further_groups()?.is_empty();
+        let ends_all = is_only_source && (concerns_all(&error) || call.machine.group()?.is_none());
+        if ends_all || from.file.is_some() || matches!(error, Error::Interrupted) {
             return Err(error);
         }
 

@@ -25,6 +25,7 @@ use crate::install_records::InstallRecord;
 use crate::machine::{
     BuildOptions, Call, Event, InstallPlan, Package, PackageOrigin, Project, Result,
     build::supply::{self, Availability, Decision, Intent, Situation},
+    group::former,
     install::{
         candidates::{Candidate, shorten},
         failures::{Failures, concerns_all},
@@ -137,7 +138,7 @@ impl Call {
         let store = self.machine.store()?;
         let packages = candidates
             .values()
-            .filter(|candidate| !candidate.is_from_results)
+            .filter(|candidate| !candidate.is_from_results && candidate.further.is_none())
             .map(|candidate| (&candidate.origin, &candidate.evaluation));
         let announced = self.announce_builds(&store, packages, options);
 
@@ -147,26 +148,24 @@ impl Call {
         let may_skip_packages = matches!(failures, Failures::Collected(_))
             && candidates.len() > 1
             && self.machine.group()?.is_some();
+        let has_further = candidates.values().any(|candidate| candidate.further.is_some());
         let _node = match announced {
-            Err(error) if may_skip_packages && !concerns_all(&error) => None,
+            Err(error) if may_skip_packages && (has_further || !concerns_all(&error)) => None,
             announced => announced?,
         };
 
         let compiler = (candidates.len() > 1).then(|| self.compile_in_background(&store));
         let mut supplied = Vec::new();
         for (name, candidate) in candidates {
-            if let Some(old) = installed.get(&name) {
-                self.suggest_installed_base(&store, &candidate, old);
-            }
-
-            let package = [(&candidate.origin, &candidate.evaluation)];
-            let announced = if is_announced || candidate.is_from_results {
-                Ok(None)
-            } else {
-                self.announce_builds(&store, package, options)
+            let old = installed.get(&name);
+            let output = match &candidate.further {
+                Some(call) => call.supply_to(&store, &name, &candidate, old, options),
+                None => {
+                    self.announce_and_supply(&store, &name, &candidate, old, is_announced, options)
+                }
             };
 
-            match announced.and_then(|_node| self.supply(&store, &name, &candidate, options)) {
+            match output {
                 Ok(output) => {
                     if let Some(compiler) = &compiler {
                         // Without that thread, the loop below compiles the program.
@@ -189,6 +188,48 @@ impl Call {
             }
         }
         Ok((store, programs))
+    }
+
+    fn announce_and_supply(
+        &self,
+        store: &Arc<Store>,
+        name: &Name,
+        candidate: &Candidate,
+        old: Option<&Installed>,
+        is_announced: bool,
+        options: &BuildOptions,
+    ) -> Result<Supplied> {
+        let mut _node = None;
+        if !is_announced && !candidate.is_from_results {
+            _node =
+                self.announce_builds(store, [(&candidate.origin, &candidate.evaluation)], options)?;
+        }
+
+        if let Some(old) = old {
+            self.suggest_installed_base(store, candidate, old);
+        }
+        self.supply(store, name, candidate, options)
+    }
+
+    /// Gets the program of a further group, and gives the `owner` of the installed programs a copy.
+    /// That copy is private, so the first group's peers cannot get it.
+    fn supply_to(
+        &self,
+        owner: &Store,
+        name: &Name,
+        candidate: &Candidate,
+        old: Option<&Installed>,
+        options: &BuildOptions,
+    ) -> Result<Supplied> {
+        let store = self.machine.store()?;
+        let supplied = self.announce_and_supply(&store, name, candidate, old, false, options)?;
+
+        let nar = supplied.package.nar;
+        let archive = store.open_nar(&nar)?;
+        owner
+            .add_archive(archive.bytes(), Some(nar), archive.size())
+            .map_err(std::io::Error::other)?;
+        Ok(supplied)
     }
 
     /// Returns a queue of programs that are compiled while the next ones are downloaded. The thread
@@ -298,7 +339,7 @@ impl Call {
         // The program gets the access that the user has seen in the plan, however it has arrived.
         let access = candidate.root().access.clone();
 
-        let Candidate { from, release, .. } = candidate;
+        let Candidate { from, release, further, .. } = candidate;
         let compiled = self.compile(&package, store, from.program.as_deref(), limits)?;
         let program = Installed {
             from,
@@ -317,8 +358,9 @@ impl Call {
 
         saved_bills::save(&self.machine, &program, &bill)?;
         if let Some(record) = record {
-            record.save(store.home(), &program)?;
+            record.save(further.as_ref().unwrap_or(self).machine.home(), &program)?;
         }
+        former::forget_program(store.home(), &program)?;
         Ok(program)
     }
 }

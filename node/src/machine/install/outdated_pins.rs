@@ -2,7 +2,7 @@
 
 use crate::{
     machine::{
-        Call, Result, error::extra::ExtraError, install::tool_sets::ToolSets, notice::Notice,
+        Call, Result, error::extra::ExtraError, install::tool_groups::ToolGroups, notice::Notice,
     },
     set_updates::{ChangeKind, PackageChange},
     tools::Tools,
@@ -11,14 +11,17 @@ use crate::{
 /// Compares the pinned tools with the current set. A checkout needs no approval for this, because
 /// its own sets are neither downloaded nor evaluated.
 pub fn find(call: &Call, tools: &Tools) -> Result<Vec<PackageChange>> {
-    let is_of_group = tools.tools.values().any(|tool| tool.source.group.is_some());
-    if call.current_set()?.is_none() && is_of_group {
-        return Err(ExtraError::InactiveTools.into());
-    }
+    let sources = tools.tools.values().map(|tool| tool.source.clone());
+    let groups = ToolGroups::new(call, sources.collect(), &[])?;
 
-    let sets = ToolSets::new(call, tools.tools.values().map(|tool| tool.source.clone()).collect())?;
     let mut found = Vec::new();
     for (name, tool) in &tools.tools {
+        let sets = groups.for_source(&tool.source);
+        let call = &sets.call;
+        if tool.source.group.is_some() && call.current_set()?.is_none() {
+            return Err(ExtraError::InactiveTools.into());
+        }
+
         let current = sets.current()?;
         if current.set.nar == tool.source.set.nar {
             continue;

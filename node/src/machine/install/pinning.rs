@@ -17,16 +17,18 @@ use protocol::name::Name;
 use run::profile::{Installed, Profile, Programs};
 use tracing::debug;
 
+pub(crate) use self::lookup::started_in_any_group;
 pub use self::lookup::{active, pinned, started_by};
 use super::failures::Failures;
 use crate::{
     machine::{
         BuildOptions, Call, InstallPlan, Machine, Result,
         error::extra::ExtraError,
+        group::choosing::{Group, Qualified},
         install::{
             consent::{Consent, Route, access_question, approvals},
             pin_changes,
-            tool_sets::ToolSets,
+            tool_groups::ToolGroups,
         },
         notice::Notice,
         package_name::PackageName,
@@ -61,16 +63,41 @@ impl Changes {
         }
     }
 
+    /// Returns the changes with bare names, and the group that the user has named for each tool.
+    fn without_groups(&self, machine: &Machine) -> Result<(Self, TypedGroups)> {
+        let mut bare = Self { update: self.update, ..Self::default() };
+        for text in &self.remove {
+            bare.remove.push(machine.in_set_or_file(text, None)?.name.into());
+        }
+
+        let mut groups = TypedGroups::new();
+        for text in &self.add {
+            let Some(Qualified { group, name }) = machine.qualified(text)? else {
+                bare.add.push(text.clone());
+                continue;
+            };
+            groups.insert(split_version(name).0.into(), group);
+            bare.add.push(name.into());
+        }
+        Ok((bare, groups))
+    }
+
     /// Returns the version that the user has asked for, if any, for each tool in `add`.
     fn named(&self) -> BTreeMap<&str, Option<&str>> {
-        let split = self.add.iter().map(|text| match text.rsplit_once('@') {
-            // In a quoted attribute such as `"a@b"`, the `@` does not begin a version.
-            Some((name, version)) if !name.is_empty() && !version.contains('"') => {
-                (name, Some(version))
-            }
-            _ => (text.as_str(), None),
-        });
-        split.collect()
+        self.add.iter().map(|text| split_version(text)).collect()
+    }
+}
+
+/// The groups that the user has named before tools, as in `public:jq`.
+type TypedGroups = BTreeMap<String, Group>;
+
+fn split_version(text: &str) -> (&str, Option<&str>) {
+    match text.rsplit_once('@') {
+        // In a quoted attribute such as `"a@b"`, the `@` does not begin a version.
+        Some((name, version)) if !name.is_empty() && !version.contains('"') => {
+            (name, Some(version))
+        }
+        _ => (text, None),
     }
 }
 
@@ -118,6 +145,7 @@ pub fn find(changes: &Changes) -> io::Result<Option<Stored>> {
 }
 
 pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan> {
+    let (changes, typed) = &changes.without_groups(&call.machine)?;
     for text in &changes.add {
         if let Ok(PackageName::Release(_) | PackageName::Link(_)) = PackageName::parse(text, None) {
             return Err(ExtraError::PinnedRelease(text.clone()).into());
@@ -125,7 +153,7 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
     }
 
     let pinned = old.iter().flat_map(Stored::all).map(|tool| tool.source.clone());
-    let sets = ToolSets::new(call, pinned.collect())?;
+    let sets = ToolGroups::new(call, pinned.collect(), &Vec::from_iter(typed.values()))?;
     let mut tools = match &old {
         Some(old) => old.tools.clone(),
         None => Tools {
@@ -134,10 +162,10 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
             access: BTreeMap::new(),
         },
     };
-    let sources = sources::choose(call, &sets, old.as_ref(), changes, &mut tools)?;
+    let sources = sources::choose(&sets, old.as_ref(), changes, typed, &mut tools)?;
     let kept = kept_programs(call, &sets, &tools)?;
 
-    let MissingTools { install, set_requests } = plan_missing_tools(call, &sets, &sources, &kept)?;
+    let MissingTools { install, set_requests } = plan_missing_tools(&sets, &sources, &kept)?;
 
     let named = changes.named();
     let route = Route::Pins(&tools.directory);
@@ -170,8 +198,7 @@ struct MissingTools {
 
 /// Evaluates the tools that are not `kept`, one set after another.
 fn plan_missing_tools(
-    call: &Call,
-    sets: &ToolSets<'_>,
+    groups: &ToolGroups,
     sources: &BTreeMap<String, Source>,
     kept: &Programs,
 ) -> Result<MissingTools> {
@@ -185,10 +212,11 @@ fn plan_missing_tools(
 
     while let Some(&(_, source)) = missing.first() {
         let names = missing.extract_if(.., |(_, other)| other.set.nar == source.set.nar);
+        let sets = groups.for_source(source);
         let origin = sets.package_origin(source)?;
         let request = sets.request(&source.set)?;
         let names = names.map(|(name, _)| name);
-        call.plan_tools(&mut install, &origin, names, request.is_none(), kept)?;
+        sets.call.plan_tools(&mut install, &origin, names, request.is_none(), kept)?;
         set_requests.extend(request);
     }
 
@@ -196,14 +224,15 @@ fn plan_missing_tools(
 }
 
 /// Returns the programs of `tools` that the project has already got, in any of its worktrees.
-fn kept_programs(call: &Call, sets: &ToolSets<'_>, tools: &Tools) -> Result<Programs> {
+fn kept_programs(call: &Call, groups: &ToolGroups, tools: &Tools) -> Result<Programs> {
     let profile = call.machine.profile()?;
     let projects = worktrees::counterparts(&tools.directory);
     let sources = tools.tools.values().map(|tool| (tool.source.set.nar, &tool.source));
 
     let mut kept = Programs::new();
     for (nar, source) in BTreeMap::from_iter(sources) {
-        let root = call.machine.root_of(&sets.package_origin(source)?).expect("a set has files");
+        let origin = groups.for_source(source).package_origin(source)?;
+        let root = call.machine.root_of(&origin).expect("a set has files");
         for project in &projects {
             let earlier = profile.earlier_programs(project, &root)?;
             kept.extend(earlier.into_iter().filter(|(_, program)| {
@@ -350,10 +379,15 @@ pub fn is_trusted(call: &Call, tools: &Tools) -> Result<bool> {
         debug!(%error, "cannot update the group");
     }
 
-    let sets = ToolSets::new(call, Vec::new())?;
-    let pinned = tools.tools.values().map(|tool| (tool.source.set.nar, &tool.source.set));
-    for set in BTreeMap::from_iter(pinned).into_values() {
-        if sets.request(set)?.is_some_and(|request| !approved.contains(&request)) {
+    let sources =
+        BTreeMap::from_iter(tools.tools.values().map(|tool| (tool.source.set.nar, &tool.source)));
+    let groups = ToolGroups::new(call, sources.values().copied().cloned().collect(), &[])?;
+    for source in sources.into_values() {
+        if groups
+            .for_source(source)
+            .request(&source.set)?
+            .is_some_and(|request| !approved.contains(&request))
+        {
             return Ok(false);
         }
     }

@@ -11,6 +11,7 @@ use run::profile::{ProfileError, Programs, Selection};
 
 use crate::machine::{
     AuthorLink, Call, Event, InstallError, PackageOrigin, Project, Result,
+    group::choosing::Qualified,
     install::{
         candidates::{Candidate, Candidates, canonical, shorten},
         command_names,
@@ -75,11 +76,21 @@ impl Call {
 
         let call = self.with(|request| request.is_installing = true);
         let mut candidates = Candidates::new();
-        for attribute in &request.attributes {
-            let candidate = call.requested_candidate(request, attribute)?;
-            let has_group = self.machine.group()?.is_some();
+        for text in &request.attributes {
+            let Qualified { group, name: attribute } =
+                self.machine.in_set_or_file(text, request.file.as_deref())?;
+            let call = call.in_group(&group);
+            let candidate = call.claim(call.requested_candidate(request, attribute)?)?;
+            let has_group = call.machine.group()?.is_some();
             let name =
                 command_names::choose(request.name.as_ref(), &candidate, &installed, has_group)?;
+
+            // A namesake from another group must not inherit the command and its access.
+            if let Some(old) = installed.get(&name).filter(|old| !call.machine.follows(old))
+                && (has_group || self.machine.group_of(old)?.is_some())
+            {
+                return Err(InstallError::Installed { name, from: old.from.clone().into() }.into());
+            }
 
             candidate.add_to(&mut candidates, name.clone())?;
             if !installed.contains_key(&name) {
@@ -131,7 +142,12 @@ impl Call {
                 continue;
             }
 
-            match self.candidate(old.from.clone(), &package) {
+            let Some(call) = self.machine.group_of(old)?.map(|group| self.in_group(&group)) else {
+                self.machine.tell(Notice::LeftGroup(&name));
+                continue;
+            };
+
+            match call.candidate(old.from.clone(), &package).and_then(|new| call.claim(new)) {
                 Ok(candidate) => {
                     candidates.insert(name, candidate);
                 }
@@ -154,6 +170,14 @@ impl Call {
         project: &Project,
         attribute: &str,
     ) -> Result<()> {
+        if project.file.is_none()
+            && let Some(Qualified { group, name }) = self.machine.qualified(attribute)?
+        {
+            let call = self.in_group(&group);
+            call.refresh_once()?;
+            return call.plan_lending(plan, &Project::builtin(), name);
+        }
+
         let project = self.project_for_program(project, attribute)?;
         let origin = self.resolve(&project, Some(attribute), Mode::Build)?;
         if self.accepted_by_results(&origin, attribute)?.is_some() {
@@ -186,7 +210,7 @@ impl Call {
             }
 
             let name = candidate.name();
-            candidate.add_to(&mut plan.candidates, name)?;
+            self.claim(candidate)?.add_to(&mut plan.candidates, name)?;
         }
         Ok(())
     }
@@ -218,7 +242,7 @@ impl Call {
                     InstallError::NameTaken { name, attribute: candidate.from.attribute }.into()
                 );
             }
-            candidate.add_to(&mut plan.candidates, name)?;
+            self.claim(candidate)?.add_to(&mut plan.candidates, name)?;
         }
         Ok(())
     }

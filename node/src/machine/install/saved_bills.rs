@@ -32,7 +32,7 @@ pub(crate) fn from_evaluation(evaluation: &Evaluation, release: Option<&Found>) 
 
 fn path(machine: &Machine, program: &Installed) -> PathBuf {
     let key = program.fingerprint();
-    store::roots::directory(machine.home()).join("bills").join(format!("{key}.json"))
+    store::roots::directory(machine.owner_home()).join("bills").join(format!("{key}.json"))
 }
 
 pub(super) fn save(machine: &Machine, program: &Installed, bill: &Bill) -> io::Result<()> {

@@ -51,6 +51,7 @@ impl Call {
             evaluation: Evaluation { roots: vec![root], ..Evaluation::default() },
             release: None,
             trusting: None,
+            further: None,
             is_from_results: true,
         }))
     }

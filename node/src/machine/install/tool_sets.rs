@@ -19,9 +19,11 @@ use crate::{
     tools::Source,
 };
 
-/// The sets that are available to a project.
-pub(crate) struct ToolSets<'c> {
-    call: &'c Call,
+/// The sets that one group makes available to a project.
+pub(crate) struct ToolSets {
+    pub(crate) call: Call,
+    /// The label of a further group, unless the user has typed it.
+    unnamed_group: Option<String>,
     group: Option<Document>,
     /// The sources of the project's pinned tools.
     pinned: Vec<Source>,
@@ -36,12 +38,22 @@ fn exact_source(set: Pin, group: Option<String>) -> Source {
     Source { set, group, is_exact: true }
 }
 
-impl<'c> ToolSets<'c> {
-    pub(crate) fn new(call: &'c Call, pinned: Vec<Source>) -> Result<Self> {
-        Ok(Self { call, group: call.machine.group()?, pinned, current: OnceCell::new() })
+impl ToolSets {
+    pub(super) fn new(
+        call: Call,
+        unnamed_group: Option<String>,
+        pinned: Vec<Source>,
+    ) -> Result<Self> {
+        Ok(Self {
+            group: call.machine.group()?,
+            call,
+            unnamed_group,
+            pinned,
+            current: OnceCell::new(),
+        })
     }
 
-    fn is_of_own_group(&self, source: &Source) -> bool {
+    pub(super) fn is_of_own_group(&self, source: &Source) -> bool {
         self.group.as_ref().is_some_and(|group| source.set.origin.is_of(group))
     }
 
@@ -253,7 +265,8 @@ impl<'c> ToolSets<'c> {
     /// Returns the request to approve a set, unless the user trusts the set anyway.
     pub(crate) fn request(&self, set: &Pin) -> Result<Option<String>> {
         if self.is_trusted(set)? {
-            return Ok(None);
+            let group = self.unnamed_group.as_ref();
+            return Ok(group.map(|label| format!("the packages come from your group `{label}`")));
         }
 
         let nar = set.nar;

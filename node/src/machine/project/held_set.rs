@@ -145,6 +145,7 @@ impl Call {
         Ok(programs.any(|program| {
             let record = || InstallRecord::read(self.machine.home(), &program);
             program.from.file.is_none()
+                && self.machine.follows(&program)
                 && program.from.attribute == attribute
                 && record().is_some_and(|record| record.set() == Some(set.nar))
         }))

@@ -279,6 +279,7 @@ impl Search<'_> {
         for program in self.call.machine.profile()?.programs()?.values() {
             if program.from.file.is_none()
                 && program.from.attribute == self.attribute
+                && self.call.machine.follows(program)
                 && self.is_from(program, set, package)?
             {
                 return Ok(true);

@@ -57,7 +57,8 @@ impl Project {
 
 impl From<&Selection> for Project {
     fn from(from: &Selection) -> Self {
-        Self { file: from.file.clone(), root: from.root.clone(), builtin: from.file.is_none() }
+        let root = from.root.clone().filter(|_| from.group().is_none());
+        Self { file: from.file.clone(), root, builtin: from.file.is_none() }
     }
 }
 

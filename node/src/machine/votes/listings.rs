@@ -64,8 +64,16 @@ impl Listing {
     }
 }
 
-/// Returns the project's pinned tools, and then the installed programs.
+/// Returns those of [`all_programs`] that follow the call's group.
 pub fn programs(call: &Call) -> Result<Vec<Listing>> {
+    let mut listings = all_programs(call)?;
+    listings
+        .retain(|listing| listing.program().is_some_and(|program| call.machine.follows(program)));
+    Ok(listings)
+}
+
+/// Returns the project's pinned tools, and then the installed programs.
+pub fn all_programs(call: &Call) -> Result<Vec<Listing>> {
     let profile = call.machine.profile()?;
 
     // A broken project, such as one in an unfinished merge, must not hide the installed programs.

@@ -19,6 +19,14 @@ use crate::{
 /// Returns the faults of the installed programs and of all projects' pinned tools. A failure is only
 /// logged, because the command has done its own work.
 pub fn update(call: &Call) -> Vec<Fault> {
+    let mut asked = call.asked_groups();
+    if asked.is_empty() {
+        asked.push(call.clone());
+    }
+    asked.iter().flat_map(update_group).collect()
+}
+
+fn update_group(call: &Call) -> Vec<Fault> {
     // This must not be the command's first use of the network, nor wait for a silent group again.
     let has_news = call.request.sync_state.last().is_some_and(|last| !last.is_cut_off());
     let call = &if has_news { call.clone() } else { call.within_store() };
@@ -46,6 +54,7 @@ fn suspects(call: &Call) -> Result<Vec<Listing>> {
     for (name, tool) in profile.pinned_programs()?.iter().flatten() {
         all.push(Listing::pinned(name, tool));
     }
+    all.retain(|listing| listing.program().is_some_and(|program| call.machine.follows(program)));
     if programs::are_independent_of_votes(call, &all)? {
         return Ok(Vec::new());
     }
@@ -59,7 +68,8 @@ fn suspects(call: &Call) -> Result<Vec<Listing>> {
     let mut suspects = Vec::new();
     for listing in all {
         let Some(program) = listing.program() else { continue };
-        let is_suspect = fault_marks::read(home, &listing.name, program).is_some()
+        let is_suspect = fault_marks::read(call.machine.owner_home(), &listing.name, program)
+            .is_some()
             || InstallRecord::read(home, program)
                 .map_or(Ok(false), |record| signs.concern(program, &record))?;
         if is_suspect {

@@ -29,7 +29,12 @@ use crate::{
 
 /// Returns the faults of the pinned and installed programs.
 pub fn all_faults(call: &Call) -> Result<Vec<Fault>> {
-    faults(&call.unattended(), listings::programs(call)?)
+    faults(&call.unattended(), listings::all_programs(call)?)
+}
+
+/// Like [`all_faults`], for the programs that follow the call's group.
+pub fn own_faults(call: &Call) -> Result<Vec<Fault>> {
+    faults_in_group(&call.unattended(), listings::programs(call)?)
 }
 
 /// Returns `true` if a new vote could concern a pinned or installed program.
@@ -40,12 +45,9 @@ pub fn depend_on_votes(call: &Call) -> Result<bool> {
 /// Warns of the faults that the store knows of. A failure of the check is only a warning too,
 /// because the programs must stay usable.
 pub fn warn(call: &Call, programs: impl IntoIterator<Item = Listing>) {
-    let reader = match call.request.sync_state.last() {
-        Some(_) => call.unattended(),
-        None => call.unattended().within_store(),
-    };
+    let reader = |call: Call| if call.has_refreshed() { call } else { call.within_store() };
 
-    match faults(&reader, programs.into_iter().collect()) {
+    match faults_by(&call.unattended(), programs.into_iter().collect(), reader) {
         Ok(all) => {
             for fault in &all {
                 call.machine.tell(Notice::FaultyProgram(fault));
@@ -57,7 +59,7 @@ pub fn warn(call: &Call, programs: impl IntoIterator<Item = Listing>) {
 
 /// Like [`warn`], for the pinned and installed programs with this name, or else for all.
 pub fn warn_of_commands(call: &Call, name: Option<&str>) {
-    match listings::programs(call) {
+    match listings::all_programs(call) {
         Ok(mut programs) => {
             programs.retain(|listing| name.is_none_or(|name| listing.name == name));
             warn(call, programs);
@@ -117,6 +119,34 @@ pub(super) fn are_independent_of_votes(call: &Call, programs: &[Listing]) -> Res
 }
 
 pub(super) fn faults(call: &Call, programs: Vec<Listing>) -> Result<Vec<Fault>> {
+    let own = call.machine.home();
+    faults_by(call, programs, |other| {
+        // No group is asked only because a command or a node has asked another one.
+        if other.machine.home() == own || other.has_refreshed() {
+            other
+        } else {
+            other.within_store()
+        }
+    })
+}
+
+/// Judges each program by its own group, with the call that `reader` derives from that group's.
+fn faults_by(
+    call: &Call,
+    programs: Vec<Listing>,
+    reader: impl Fn(Call) -> Call,
+) -> Result<Vec<Fault>> {
+    let mut found = Vec::new();
+    for group in call.groups_of(programs.iter().filter_map(Listing::program))? {
+        let call = reader(call.in_group(&group));
+        let follows =
+            |listing: &&Listing| listing.program().is_some_and(|own| call.machine.follows(own));
+        found.extend(faults_in_group(&call, programs.iter().filter(follows).cloned().collect())?);
+    }
+    Ok(found)
+}
+
+fn faults_in_group(call: &Call, programs: Vec<Listing>) -> Result<Vec<Fault>> {
     if are_independent_of_votes(call, &programs)? {
         return Ok(Vec::new());
     }
@@ -159,8 +189,8 @@ pub fn judge(
     // An install record that could not be recovered has no steps, and must not clear a refuted
     // program.
     if !record.steps.is_empty() {
-        refuted::set(store.home(), &program.fingerprint(), is_false)?;
-        fault_marks::set(store.home(), program, worst.as_ref())?;
+        refuted::set(call.machine.owner_home(), &program.fingerprint(), is_false)?;
+        fault_marks::set(call.machine.owner_home(), program, worst.as_ref())?;
     }
     Ok(worst)
 }

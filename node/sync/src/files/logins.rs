@@ -1,6 +1,6 @@
 //! Keeps the secrets of private mirrors. No error shows one.
 
-use std::io;
+use std::{collections::BTreeMap, io};
 
 use fetch::logins::{Logins, SECRET_BYTES_MAX, Source, VARIABLE};
 use local::records::Records;
@@ -31,6 +31,18 @@ impl GroupFiles {
             None => all.remove(&address),
         })?;
         Ok(old.is_some())
+    }
+
+    /// Returns the stored logins that apply to any of these mirrors, by their addresses.
+    pub fn logins_for(&self, mirrors: &[String]) -> Result<BTreeMap<String, String>> {
+        let mut logins = self.logins_file().read::<String>()?;
+        logins.retain(|address, _| mirrors.iter().any(|mirror| mirror.starts_with(address)));
+        Ok(logins)
+    }
+
+    /// Changes the stored logins, which are secrets by their addresses.
+    pub fn change_logins(&self, change: impl FnOnce(&mut BTreeMap<String, String>)) -> Result<()> {
+        Ok(self.logins_file().change(change)?)
     }
 
     pub(crate) fn logins(&self) -> Result<Logins> {

@@ -250,7 +250,7 @@ impl GroupClient {
             store: store.clone(),
             cache: self.cache.clone(),
             wanted: Wanted { keys, group, is_light },
-            bases: self.state.bases.clone(),
+            bases: self.state.own.bases.clone(),
         })
     }
 }

@@ -243,7 +243,7 @@ impl Reports {
         for (output, archive) in outputs {
             if archive.size <= PIECE_BYTES && !store.contains(&archive.nar) && self.are_calm() {
                 self.note_output(name, output, *archive);
-                lock(&client.state.early).insert(archive.nar);
+                lock(&client.state.own.early).insert(archive.nar);
                 self.pages.download([details, *archive]);
             }
         }

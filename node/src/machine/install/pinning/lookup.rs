@@ -13,7 +13,7 @@ use crate::{
 
 /// Returns the directory of the commands, if the user has approved these tools and has them.
 pub fn active(machine: &Machine, tools: &Tools) -> Option<PathBuf> {
-    let bin = store::roots::directory(machine.home()).join(tools.generation()).join("bin");
+    let bin = store::roots::directory(machine.owner_home()).join(tools.generation()).join("bin");
     if !bin.is_dir() {
         return None;
     }
@@ -29,6 +29,11 @@ pub fn active(machine: &Machine, tools: &Tools) -> Option<PathBuf> {
 /// Returns the program that a command starts: a pinned tool, or else an installed program. The
 /// caller can still look for a package of that name, so errors are only logged.
 pub fn started_by(machine: &Machine, command: &str) -> Option<Installed> {
+    started_in_any_group(machine, command).filter(|program| machine.follows(program))
+}
+
+/// Like [`started_by`], for a caller that needs only the saved facts about the program.
+pub(crate) fn started_in_any_group(machine: &Machine, command: &str) -> Option<Installed> {
     let mut generations = Vec::new();
     match Tools::find() {
         Ok(Some(tools)) if active(machine, &tools).is_some() => {

@@ -5,10 +5,11 @@ use std::{
     io,
 };
 
-use super::Changes;
+use super::{Changes, TypedGroups};
 use crate::{
     machine::{
-        Call, Result, error::extra::ExtraError, install::tool_sets::ToolSets, notice::Notice,
+        Result, error::extra::ExtraError, group::choosing::Group, install::tool_groups::ToolGroups,
+        notice::Notice,
     },
     tools::{Fault, Source, Stored, Tools},
 };
@@ -72,10 +73,10 @@ fn decide(situation: Situation<'_>) -> Decision<'_> {
 /// Returns the source of each tool that the project will have. Afterwards, `tools` contains only
 /// the tools whose builds stay as they are.
 pub(super) fn choose(
-    call: &Call,
-    sets: &ToolSets<'_>,
+    groups: &ToolGroups,
     old: Option<&Stored>,
     changes: &Changes,
+    typed: &TypedGroups,
     tools: &mut Tools,
 ) -> Result<BTreeMap<String, Source>> {
     let conflicts = old.map(|old| old.conflicts.clone()).unwrap_or_default();
@@ -104,6 +105,17 @@ pub(super) fn choose(
             Some(None) => Mention::Name,
             None => Mention::Absent,
         };
+
+        // A pinned tool stays with its group, unless the user names another one.
+        let side = conflicts.get(&name).and_then(|sides| sides.first());
+        let old_sets = tools.tools.get(&name).or(side).map(|tool| groups.for_source(&tool.source));
+        let typed_sets = typed.get(&name).map(|group| groups.for_group(group));
+        let sets = typed_sets.or(old_sets).unwrap_or(groups.for_group(&Group::First));
+        let call = &sets.call;
+        if old_sets.is_some_and(|old| old.call.machine.home() != call.machine.home()) {
+            tools.tools.remove(&name);
+        }
+
         let state = if tools.tools.contains_key(&name) {
             State::Pinned
         } else if conflicts.contains_key(&name) {
