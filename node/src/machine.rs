@@ -210,6 +210,10 @@ impl Machine {
 
     /// Returns a machine with the same settings and cache, for the store of another group.
     fn with_home(&self, home: &Path) -> Self {
+        if home == self.home() {
+            return self.clone();
+        }
+
         let paths = Paths { home: home.into(), ..self.paths.clone() };
         // Without a shared cache, the first use would decide in which store the cache lies.
         self.cache();

@@ -19,6 +19,7 @@ from network import ASSIZE, until
 PROGRAMS = ["lua", "jq", "xz", "tree"]
 ROUND_TRIP_SECONDS = 0.05
 RUNS = 5
+FURTHER_GROUPS = 4
 
 # Each version is the built-in set with these replacements. A user installs the first, and upgrades twice.
 EARLIER_RELEASES = {
@@ -137,6 +138,28 @@ def measure_time(group):
     compare("the same without compiling", compiled, theirs, "s")
 
 
+def measure_further_groups(group):
+    lab = group.lab
+    lab.write_set("{ other: text('other') }")
+    founders = [lab.server(f"founder{number}") for number in range(FURTHER_GROUPS)]
+    links = [lab.found(founder, [founder]) for founder in founders]
+
+    runs = []
+    for _ in range(RUNS):
+        alone, several = group.distant_user(), group.distant_user()
+        for user in (alone, several):
+            group.join(user)
+        for link in links:
+            several.join(link)
+        costs = [measure(user, "assize install tree") for user in (several, alone)]
+        runs.append([more / less for more, less in zip(*costs, strict=True)])
+
+    seconds, size = map(statistics.median, zip(*runs, strict=True))
+    print(f"  with {FURTHER_GROUPS} further groups: {seconds:.2f} times the time, and {size:.2f} times the bytes")
+    for founder in founders:
+        founder.kill()
+
+
 def count_round_trips(group):
     user = newcomer(group.lab)
     count = user.count_round_trips(group.member)
@@ -183,6 +206,7 @@ def run(store, source, versions):
         measure_bytes(group)
         measure_time(group)
         count_round_trips(group)
+        measure_further_groups(group)
 
         group.deliver(fixed)
         measure_upgrade(group, regular, "jq", "upgrade jq after a one-line fix")

@@ -120,7 +120,7 @@ fn diagnostics_show_the_work_of_a_node_and_no_secret() {
     let log = club.ok("cat alice/node.log*");
     log.has(" libp2p_swarm: ")
         .has("building for the group package=\"app\"")
-        .has("a peer requests a piece");
+        .has("a peer requests a compressed archive");
     club.ok("cat commands.log").has("debug net::driver::dials: dialling").has("requesting a file");
 
     let all = club.ok("cat alice/node.log* commands.log");

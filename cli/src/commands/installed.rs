@@ -271,6 +271,7 @@ impl Generations {
         let profile = context.machine.profile()?;
         if let Some(keep) = self.keep {
             let deleted = output::count(profile.prune(usize::from(keep) - 1)?, "generation");
+            context.machine.admit_earlier_releases()?;
             context
                 .tell(&format!("deleted {deleted}; run `assize store gc` to free the disk space"));
         }

@@ -112,6 +112,15 @@ fn programs_follow_their_groups_even_after_leaving() {
 
 #[test]
 #[ignore = "run `.ci/test tests/groups`"]
+fn earlier_releases_are_refused_until_the_last_program_of_a_further_group_is_gone() {
+    let club = two_groups();
+    club.ok("dave install app public:extra; dave group leave public; dave remove extra");
+    club.ok("cat dave/version").has("assize store 5");
+    club.ok("dave generations --keep 1; cat dave/version").has("assize store 4");
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn member_of_one_group_neither_blocks_nor_accepts_in_the_other() {
     let club = two_groups();
     // Erin's lie also reaches the club's mirror, where Dave could find it.

@@ -190,7 +190,7 @@ def rival(world):
     (packages / "build.jsonnet").write_text(LIBRARY + TOOL + "{ a: tool('a', '999') }")
     (packages / "a.txt").write_text("hostile")
     push = f"--push {host.directory}/www"
-    members = f"--as rex --member liar={liar.key()} --policy one"
+    members = f"--as rex --member liar={liar.key()} --policy '1 of everyone'"
     link = rex.json(f"group start club {members} --packages {packages} --mirror http://{host.ip} {push} --yes")["link"]
     sign_lie(liar, a["action"], rex, b["size"], b["nar"], world.now())
     rex.run(f"group build {push}")

@@ -86,11 +86,25 @@ impl Call {
         // Without its document, a directory no longer counts, even if its removal is interrupted.
         local::cache::remove(self.machine.in_group(group).group_file().path())?;
         local::cache::remove(&further.home)?;
+        self.machine.admit_earlier_releases()
+    }
+}
 
-        let mut programs = all_programs(&self.machine.profile()?)?.into_iter();
+#[doc(hidden)]
+impl Machine {
+    /// Lets earlier releases open the store again, if nothing of a further group is left.
+    pub fn admit_earlier_releases(&self) -> Result<()> {
+        let owner = self.owner_home();
+        let mut programs = all_programs(&self.profile()?)?.into_iter();
         let has_programs = programs.any(|program| program.from.group().is_some());
-        let is_needed = has_programs || !self.machine.further_groups()?.is_empty();
-        Ok(Layout::set_further_groups(owner, is_needed).map_err(store::LookupError::from)?)
+        if has_programs || !self.further_groups()?.is_empty() {
+            return Ok(());
+        }
+
+        if Layout::read(owner).map_err(store::LookupError::from)? == Layout::Current {
+            Layout::set_further_groups(owner, false).map_err(store::LookupError::from)?;
+        }
+        Ok(())
     }
 }
 
