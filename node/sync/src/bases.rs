@@ -1,25 +1,10 @@
 //! Chooses the archives from which downloads are patched (SPEC §18.6). A wrong choice costs only a
 //! request, so the memory of earlier versions lives in the cache.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
-
 use protocol::{id::NarHash, output::Output};
 use store::{Store, compression::may_be_patched};
 
-use crate::{GroupClient, Result, sets::RECENT_SETS, state::lock};
-
-/// The base of each archive that a command may download.
-#[derive(Clone, Default)]
-pub(crate) struct Bases(Arc<Mutex<BTreeMap<NarHash, NarHash>>>);
-
-impl Bases {
-    pub(crate) fn get(&self, nar: &NarHash) -> Option<NarHash> {
-        lock(&self.0).get(nar).copied()
-    }
-}
+use crate::{GroupClient, Result, sets::RECENT_SETS};
 
 impl GroupClient {
     /// Lets any download of `archive` in this command try the patch from `base` first. Returns
@@ -28,7 +13,7 @@ impl GroupClient {
         let is_possible = base != archive.nar
             && store.open_base(&base).is_some_and(|base| may_be_patched(archive.size, base.size()));
         if is_possible {
-            lock(&self.state.own.bases.0).insert(archive.nar, base);
+            self.state.own.bases.set(archive.nar, base);
         }
         is_possible
     }

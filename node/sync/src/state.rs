@@ -9,7 +9,19 @@ use std::{
 use mirror::{Address, Fault, LightFeeds, Mirrors};
 use protocol::id::{GroupId, NarHash};
 
-use crate::bases::Bases;
+/// The base of each archive that a command may download.
+#[derive(Clone, Default)]
+pub(crate) struct Bases(Arc<Mutex<BTreeMap<NarHash, NarHash>>>);
+
+impl Bases {
+    pub(crate) fn get(&self, nar: &NarHash) -> Option<NarHash> {
+        lock(&self.0).get(nar).copied()
+    }
+
+    pub(crate) fn set(&self, nar: NarHash, base: NarHash) {
+        lock(&self.0).insert(nar, base);
+    }
+}
 
 /// The part of the members' feeds that a client downloads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

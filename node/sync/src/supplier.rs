@@ -21,7 +21,7 @@ use protocol::{id::NarHash, limits::PIECE_BYTES, output::Output, sri::Sri};
 use replication::DownloadError;
 use store::{IngestError, Store};
 
-use crate::bases::Bases;
+use crate::state::Bases;
 
 /// Maximum number of concurrent downloads.
 #[doc(hidden)]

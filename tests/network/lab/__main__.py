@@ -1,4 +1,6 @@
-"""Tests real nodes in a private internet. Needs `assize` on the PATH, iproute2, ethtool, nftables, nginx, procps and curl.
+"""Tests real nodes in a private internet.
+
+Needs `assize` on the PATH, iproute2, ethtool, nftables, nginx, procps and curl.
 
 `Guide` takes the downloads for jq from the store of `.ci/prove jq`. `Released` needs the executable of release 0.4.0
 in the variable ASSIZE_RELEASED. `.ci/prove release/earlier` builds that executable, and runs those tests.

@@ -26,15 +26,7 @@ impl From<&ExtraError> for CliError {
     fn from(error: &ExtraError) -> Self {
         let with = |code| Self::new(code, error);
         match error {
-            ExtraError::NoPackage { instead, name } => with(Code::NotFound).hint(escape_line(&match instead {
-                Instead::Project => format!("to use the project in that directory, add `-f {}`", quote(name)),
-                Instead::Spelling(Some(similar)) => format!("{similar} Otherwise, run `assize search WORD` to find a package"),
-                Instead::Spelling(None) => "run `assize search WORD` to find a package".into(),
-                Instead::Version { name, version } => format!("a set has one version of each package; write `{}` to get {version}", quote(name)),
-                Instead::Later(time) => format!("your group's next set has it; run the command again after {}", output::time(*time)),
-                Instead::Builtin(group) => format!("the set of `{group}` replaces the built-in one, which has it; ask an admin to add it"),
-                Instead::Newer => "your group's current set has it; run `assize use --update` first".into(),
-            })),
+            ExtraError::NoPackage { instead, name } => with(Code::NotFound).hint(escape_line(&advice_for_missing(name, instead))),
             ExtraError::NoStep { phases, count, .. } => with(Code::NotFound).hint(format!(
                 "write `start`, `failure`, {}or a number up to {count}",
                 String::from_iter(phases.iter().map(|phase| format!("`{phase}`, ")))
@@ -96,5 +88,29 @@ impl From<&ExtraError> for CliError {
             ExtraError::MixedGroups => with(Code::Usage).hint("run the command once for each group"),
             ExtraError::Impostor(command) => with(Code::Failed).hint(format!("if its admins have really changed, run `assize remove {command}` first")),
         }
+    }
+}
+
+fn advice_for_missing(name: &str, instead: &Instead) -> String {
+    match instead {
+        Instead::Project => {
+            format!("to use the project in that directory, add `-f {}`", quote(name))
+        }
+        Instead::Spelling(Some(similar)) => {
+            format!("{similar} Otherwise, run `assize search WORD` to find a package")
+        }
+        Instead::Spelling(None) => "run `assize search WORD` to find a package".into(),
+        Instead::Version { name, version } => format!(
+            "a set has one version of each package; write `{}` to get {version}",
+            quote(name)
+        ),
+        Instead::Later(time) => format!(
+            "your group's next set has it; run the command again after {}",
+            output::time(*time)
+        ),
+        Instead::Builtin(group) => format!(
+            "the set of `{group}` replaces the built-in one, which has it; ask an admin to add it"
+        ),
+        Instead::Newer => "your group's current set has it; run `assize use --update` first".into(),
     }
 }
