@@ -1,6 +1,7 @@
 """Records what a release offers and stores, and checks that later versions still serve it.
 
 usage: python3 -B tests/compat add NAME ASSIZE SOURCE   record a release, from its executable and its checkout
+       python3 -B tests/compat formats ASSIZE           record the formats that no release has written yet
        python3 -B tests/compat check ASSIZE             compare an executable with all releases
        python3 -B tests/compat rust                     compare the public Rust items with all releases
 """
@@ -11,6 +12,7 @@ from pathlib import Path
 
 import answers
 import data
+import further
 import interface
 import rust
 from machine import workplace
@@ -53,6 +55,7 @@ def check(assize: Path) -> list[str]:
             lines |= read(release / "answers.txt") - answers.collect(assize, release / "data.tar.xz")
             lost += [f"{release.name}: {line}" for line in sorted(lines)]
             data.use(assize, release / "data.tar.xz")
+    further.use(assize)
     return lost
 
 
@@ -67,6 +70,8 @@ def report(lost: list[str]) -> None:
 match sys.argv[1:]:
     case ["add", name, assize, source]:
         add(name, Path(assize).resolve(), Path(source).resolve())
+    case ["formats", assize]:
+        further.create(Path(assize).resolve(), ROOT)
     case ["check", assize]:
         report(check(Path(assize).resolve()))
     case ["rust"]:

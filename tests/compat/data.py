@@ -83,10 +83,13 @@ def create(assize: Path, source: Path, archive: Path, interface: set[str], sets:
             group.note_time(place)
         (place.top / "assize/config.jsonnet").unlink()
         place.ok("gina", "policy use one")
-        with tarfile.open(archive, "w:xz") as tar:
-            # Machine code and the link to the executable are of no use on another machine.
-            tar.add(place.files, ".",
-                    filter=lambda entry: None if entry.name.endswith(("/modules", "/assize")) else entry)
+        pack(place, archive)
+
+
+def pack(place: Place, archive: Path) -> None:
+    with tarfile.open(archive, "w:xz") as tar:
+        # Machine code and the link to the executable are of no use on another machine.
+        tar.add(place.files, ".", filter=lambda entry: None if entry.name.endswith(("/modules", "/assize")) else entry)
 
 
 def publish(place: Place, sets: Path) -> None:
