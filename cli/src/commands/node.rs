@@ -145,6 +145,7 @@ impl Run {
             process::die_with_parent();
         }
         platform::heap::share_between_threads();
+        platform::heap::return_large_blocks();
         let configured = context.machine.config()?;
         let config = self.network_config(configured.network)?;
         let settings = context.machine.node_settings()?;
