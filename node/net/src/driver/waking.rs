@@ -45,7 +45,8 @@ impl Schedule {
         self.interval = if has_work || self.watcher.is_none() {
             POLL_INTERVAL_MIN
         } else {
-            (2 * self.interval).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
+            // A timer, such as the pause before a relay is asked again, ends at most a quarter late.
+            (self.interval + self.interval / 4).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
         };
     }
 }
@@ -124,7 +125,9 @@ mod tests {
     fn polls_become_rare_until_something_happens() {
         let watcher = notify::recommended_watcher(|_| {}).unwrap();
         let mut schedule = Schedule::new(Some(watcher), Instant::now());
-        assert_eq!(pauses(&mut schedule, false), [200, 400, 800, 1600, 3200, 5000, 5000]);
+        assert_eq!(pauses(&mut schedule, false), [200, 250, 312, 390, 488, 610, 762]);
+        assert_eq!(pauses(&mut schedule, false)[6], 3637);
+        assert_eq!(pauses(&mut schedule, false)[1..], [5000; 6]);
 
         schedule.hurry();
         assert_eq!(schedule.due() - schedule.polled_at, POLL_INTERVAL_MIN);
