@@ -127,7 +127,7 @@ impl Driver {
                 self.close_finished_tests(peer, connection)
             }
             BehaviourEvent::Ping(ping::Event { connection, result: Err(failure), .. })
-                if !matches!(failure, ping::Failure::Unsupported) =>
+                if is_silence(&failure) =>
             {
                 self.swarm.close_connection(connection);
             }
@@ -190,5 +190,32 @@ impl Driver {
     fn ignore_gossip(&mut self, id: &MessageId, source: &PeerId) {
         let gossip = &mut self.swarm.behaviour_mut().gossip;
         gossip.report_message_validation_result(id, source, MessageAcceptance::Ignore);
+    }
+}
+
+/// Returns `false` for a refusal, which is a sign of life. A ping is sent before its protocol is
+/// confirmed, so a refusal arrives as an error of the stream.
+fn is_silence(failure: &ping::Failure) -> bool {
+    match failure {
+        ping::Failure::Timeout => true,
+        ping::Failure::Unsupported => false,
+        ping::Failure::Other { error } => error
+            .downcast_ref()
+            .is_some_and(|error: &io::Error| error.kind() == io::ErrorKind::TimedOut),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_ping_without_any_answer_is_silence() {
+        let of_stream = |kind| ping::Failure::Other { error: Box::new(io::Error::from(kind)) };
+
+        assert!(is_silence(&ping::Failure::Timeout));
+        assert!(is_silence(&of_stream(io::ErrorKind::TimedOut)));
+        assert!(!is_silence(&of_stream(io::ErrorKind::Other)));
+        assert!(!is_silence(&ping::Failure::Unsupported));
     }
 }
