@@ -1,5 +1,6 @@
 """The events of a group's life. Each is possible in every state, so any part of a history is a history too."""
 
+import itertools
 import os
 import random
 import re
@@ -54,8 +55,9 @@ def fill(world, who):
 
 
 def damage(world, who):
-    """Changes each archive as a failing disk would, which leaves the file's time as it is."""
-    for archive in world.members[who].store.glob("cas/*/*.nar"):
+    """Changes each archive and each compressed copy as a failing disk would, which leaves the file's time as it is."""
+    store = world.members[who].store
+    for archive in itertools.chain(store.glob("cas/*/*.nar"), store.glob("compressed/*/*")):
         with suppress(FileNotFoundError):
             before = archive.stat()
             with open(archive, "r+b") as file:
