@@ -127,8 +127,9 @@ impl Gated {
             .authenticate(noise::Config::new(key)?)
             .multiplex(yamux::Config::default())
             .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
-        let quic = quic::tokio::Transport::new(quic::Config::new(key))
-            .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
+        let quic = quic::tokio::Transport::new(quic::Config::new(key)).map(|(peer, muxer), _| {
+            (peer, StreamMuxerBox::new(crate::lingering::Connection(muxer)))
+        });
         let both = tcp.or_transport(quic).map(|either, _| either.into_inner());
         let inner = both.map(move |(peer, muxer), _| (peer, rate.apply(peer, muxer))).boxed();
         Ok(Self { inner, gate })

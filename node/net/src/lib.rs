@@ -40,6 +40,7 @@ mod gate;
 #[doc(hidden)]
 pub mod handle;
 mod handshakes;
+mod lingering;
 mod names;
 mod node_id;
 mod panics;
