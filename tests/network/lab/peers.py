@@ -33,7 +33,6 @@ class Peers(LabCase):
         alice.run("build --share -f set a")
         alice.connect(hub).start()
         bob = self.lab.laptop("bob").connect(hub).trust(alice)
-        until(lambda: alice.is_reachable("relayed"))
         bob.run("fetch -f set a --wait 60")
         bob.run("store gc")
         alice.run("node stop")

@@ -192,7 +192,7 @@ def settle(world):
             world.skip(2 * HOUR)
 
     # The allocator keeps some of what the first builds have needed.
-    largest = max(map(world.kept_memory, world.running.values()))
+    largest = max(map(world.memory, world.running.values()))
     world.first_memory = world.first_memory or largest
     assert largest < world.first_memory + 24 * MIB, f"memory: {largest} bytes, after {world.first_memory}"
     for machine in world.running.values():

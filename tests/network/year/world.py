@@ -198,10 +198,6 @@ class World(Lab):
         assert found, f"crash: the node of {machine.name} has ended"
         return Path("/proc", found)
 
-    def kept_memory(self, machine):
-        """Takes the least of several samples, because a node may be compressing an archive."""
-        status, samples = self.process(machine) / "status", []
-        for _ in range(5):
-            samples.append(int(re.search(r"RssAnon:\s*(\d+)", status.read_text())[1]) * 1024)
-            time.sleep(0.2)
-        return min(samples)
+    def memory(self, machine):
+        status = (self.process(machine) / "status").read_text()
+        return int(re.search(r"RssAnon:\s*(\d+)", status)[1]) * 1024
