@@ -91,6 +91,17 @@ impl ConnectedPeer {
         }
     }
 
+    /// A peer dials TCP and QUIC at once, and may keep the connection that arrives here second. That
+    /// one proves as much as the first, unless this node has dialled or a relay has helped.
+    fn add(&mut self, id: ConnectionId, endpoint: ConnectedPoint) {
+        let is_unaided = self.connections.values().all(|earlier| earlier.is_unsolicited);
+        let is_unsolicited = is_unaided && endpoint.is_listener() && !endpoint.is_relayed();
+
+        let opened_at = Instant::now();
+        self.connections
+            .insert(id, Connection { endpoint, opened_at, is_unsolicited, observed: None });
+    }
+
     /// Returns the address at which this node has reached the peer directly, or else could.
     pub(super) fn dialable(&self) -> Option<Multiaddr> {
         let mut endpoints = self.connections.values().map(|connection| &connection.endpoint);
@@ -129,10 +140,7 @@ impl Driver {
         let link =
             self.connected.entry(peer).or_insert_with(|| ConnectedPeer::new(address.clone()));
         let is_first = link.connections.is_empty();
-        let is_unsolicited = is_first && is_incoming && is_direct;
-        let opened_at = Instant::now();
-        link.connections
-            .insert(id, Connection { endpoint, opened_at, is_unsolicited, observed: None });
+        link.add(id, endpoint);
         if !is_first {
             // After hole punching, the direct connection replaces the relayed one.
             if is_direct {
@@ -283,5 +291,41 @@ impl Driver {
             }
         };
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use libp2p::core::Endpoint;
+
+    use super::*;
+
+    fn incoming(local: &str) -> ConnectedPoint {
+        ConnectedPoint::Listener {
+            local_addr: local.parse().unwrap(),
+            send_back_addr: "/ip4/192.0.2.2/tcp/1".parse().unwrap(),
+        }
+    }
+
+    #[test]
+    fn second_connection_proves_an_address_unless_something_has_helped() {
+        let outgoing = ConnectedPoint::Dialer {
+            address: "/ip4/192.0.2.2/tcp/1".parse().unwrap(),
+            role_override: Endpoint::Dialer,
+            port_use: PortUse::Reuse,
+        };
+        for (first, is_proof) in [
+            (incoming("/ip4/192.0.2.1/udp/1/quic-v1"), true),
+            (incoming("/ip4/192.0.2.3/tcp/1/p2p-circuit"), false),
+            (outgoing, false),
+        ] {
+            let second = ConnectionId::new_unchecked(2);
+            let mut peer = ConnectedPeer::new(Multiaddr::empty());
+
+            peer.add(ConnectionId::new_unchecked(1), first.clone());
+            peer.add(second, incoming("/ip4/192.0.2.1/tcp/1"));
+
+            assert_eq!(peer.connections[&second].is_unsolicited, is_proof, "{first:?}");
+        }
     }
 }
