@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use semver::VersionReq;
-
 use crate::{
     Error, Locked, Plan, Result, Unit,
     graph::Graph,
@@ -11,6 +9,8 @@ use crate::{
     manifest::{Manifest, Phase},
     origin::Origin,
     paths::{LOCK_FILE, MANIFEST_FILE, join},
+    platform::Destination,
+    published::needs_newer_rust,
     workspace::Workspace,
 };
 
@@ -141,6 +141,21 @@ fn patches_are_known(lock: &Lock) -> Result<()> {
     Ok(())
 }
 
+/// Fails if a published package depends on one from elsewhere, which only a patch can bring about.
+pub(crate) fn replacements_have_patches(lock: &Lock) -> Result<()> {
+    let patches = lock.patches.as_deref().unwrap_or_default();
+    let published = (0..lock.packages.len()).filter(|parent| lock.packages[*parent].hash.is_some());
+    for child in published.flat_map(|parent| lock.dependencies(parent)) {
+        let package = &lock.packages[child];
+        let is_replacement =
+            matches!(Origin::from_locked(package), Origin::Path | Origin::Git { .. });
+        if is_replacement && !patches.iter().any(|patch| patch.is(package)) {
+            return Err(outdated(&format!("it has a former patch for `{}`", package.name)));
+        }
+    }
+    Ok(())
+}
+
 /// Fails if a package has two names for one that it uses, even for different platforms.
 pub(crate) fn names_are_unique(graph: &Graph, plan: &Plan) -> Result<()> {
     for (key, node) in graph.local_nodes() {
@@ -154,7 +169,7 @@ pub(crate) fn names_are_unique(graph: &Graph, plan: &Plan) -> Result<()> {
             })
         };
         let mut names = BTreeMap::new();
-        for dependency in node.requested_dependencies() {
+        for dependency in node.requested_dependencies(graph.roots.contains(key)) {
             let Some(child) = graph.lock.chosen(key.package, dependency).ok().filter(is_used)
             else {
                 continue;
@@ -176,31 +191,44 @@ pub(crate) fn names_are_unique(graph: &Graph, plan: &Plan) -> Result<()> {
 }
 
 /// Fails if a compiled package declares that it needs a newer compiler.
-pub(crate) fn compiler_suffices(graph: &Graph, plan: &Plan, compiler: &str) -> Result<()> {
-    // Cargo ignores a suffix such as `-nightly`.
-    let release = compiler.split('-').next().unwrap_or_default();
-    let Ok(version) = release.parse() else { return Ok(()) };
+pub(crate) fn compiler_suffices(
+    graph: &Graph,
+    plan: &Plan,
+    compiler: &str,
+    is_published: bool,
+) -> Result<()> {
     let is_compiled = |package: usize| plan.units.iter().any(|unit| unit.package == package);
     for (key, node) in graph.nodes.iter().filter(|(key, _)| is_compiled(key.package)) {
         let Some(needed) = node.manifest.package.rust_version.as_str() else { continue };
-        if VersionReq::parse(&format!(">={needed}")).is_ok_and(|range| !range.matches(&version)) {
-            let package = graph.locked(*key);
-            let (file, advice) = match package.is_local() {
-                true => (join(&node.manifest.directory, MANIFEST_FILE), String::new()),
-                false => (
-                    LOCK_FILE.into(),
-                    format!(
-                        "; choose an older one with `cargo update {} --precise VERSION`",
-                        package.name
-                    ),
-                ),
-            };
-            let why = format!(
-                "`{} {}` needs Rust {needed}, but the compiler is Rust {compiler}{advice}",
-                package.name, package.version
-            );
-            return Err(Error::Invalid { file, why });
+        if !needs_newer_rust(needed, compiler) {
+            continue;
         }
+
+        let Locked { name, version, .. } = graph.locked(*key);
+        let mut why =
+            format!("`{name} {version}` needs Rust {needed}, but the compiler is Rust {compiler}");
+        let mut file = LOCK_FILE.into();
+        if is_published {
+            why += "; name an older version of the program, as `crate:NAME@VERSION`";
+        } else if graph.locked(*key).is_local() {
+            file = join(&node.manifest.directory, MANIFEST_FILE);
+        } else {
+            why += &format!("; choose an older one with `cargo update {name} --precise VERSION`");
+        }
+        return Err(Error::Invalid { file, why });
     }
     Ok(())
+}
+
+/// Fails for a processor that rustc would refuse, perhaps after hours of building clang.
+pub(crate) fn processor_is_supported(destination: &Destination) -> Result<()> {
+    match destination.flags.codegen("target-cpu").last() {
+        Some(processor) if !destination.platform.processors().contains(&processor) => {
+            let why = format!(
+                "the compiler does not support `-C target-cpu={processor}`; name its features with `-C target-feature`"
+            );
+            Err(Error::Invalid { file: "rustflags".into(), why })
+        }
+        _ => Ok(()),
+    }
 }

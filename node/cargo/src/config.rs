@@ -7,6 +7,7 @@ use crate::{
     flags::Flags,
     paths::{CONFIG_FILES, ancestors, join},
     platform::Destination,
+    rules::Rules,
     schema::config::{ConfigFile, PlatformTable, Words},
 };
 
@@ -49,9 +50,14 @@ impl Config {
     }
 
     /// Returns a platform with the flags `first`, and with its `rustflags`.
-    pub(crate) fn destination(&self, platform: Platform, first: &[String]) -> Destination {
+    pub(crate) fn destination(
+        &self,
+        platform: Platform,
+        first: &[String],
+        rules: Rules,
+    ) -> Destination {
         let with_flags = |configured: &[String]| {
-            Destination::new(platform, Flags { words: [first, configured].concat() })
+            Destination::new(platform, Flags { words: [first, configured].concat() }, rules)
         };
         let mut destination = with_flags(&[]);
         // The flags can satisfy further conditions. Cargo also stops after the second round.

@@ -19,6 +19,14 @@ impl Flags {
         })
     }
 
+    /// Returns `true` if rustc has debug assertions with these flags alone.
+    pub(crate) fn keep_debug_assertions(&self) -> bool {
+        match self.codegen("debug-assertions").last() {
+            Some(value) => ["true", "on", "yes", "y"].contains(&value),
+            None => self.codegen("opt-level").last().is_none_or(|level| level == "0"),
+        }
+    }
+
     /// Returns the values of `-C NAME=VALUE`. A name alone means `true`.
     pub(crate) fn codegen(&self, name: &str) -> impl Iterator<Item = &str> {
         let pairs =

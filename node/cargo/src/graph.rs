@@ -1,7 +1,13 @@
-//! Finds the packages that a build needs, and their features, by the rules of Cargo's resolver 2.
+//! Finds the packages that a build needs, and their features, by the rules of Cargo's resolvers.
+//!
+//! Resolver 2 gives a package only the features that its users in this build ask for. Resolver 1
+//! adds those of the users on other platforms, in build scripts and in tests. A first pass collects
+//! these, and the usual one then begins with them.
+
+mod roots;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     rc::Rc,
 };
 
@@ -10,6 +16,7 @@ use crate::{
     lock::Lock,
     manifest::{Dependency, Manifest, Phase},
     platform::Destination,
+    rules::Rules,
     workspace::Workspace,
 };
 
@@ -33,7 +40,10 @@ pub(crate) struct Node {
 
 impl Node {
     /// Returns the dependencies for all platforms that are required, or that a feature has mentioned.
-    pub(crate) fn requested_dependencies(&self) -> impl Iterator<Item = &Dependency> {
+    pub(crate) fn requested_dependencies(
+        &self,
+        is_root: bool,
+    ) -> impl Iterator<Item = &Dependency> {
         let is_mentioned = |name: &str| {
             self.requests.iter().any(|request| match Request::parse(request) {
                 Request::Dependency(dependency) | Request::DependencyFeature { dependency } => {
@@ -43,7 +53,7 @@ impl Node {
             })
         };
         self.manifest.dependencies.iter().filter(move |dependency| match dependency.phase {
-            Phase::Development => self.manifest.is_member,
+            Phase::Development => is_root,
             _ => !dependency.is_optional || is_mentioned(&dependency.name),
         })
     }
@@ -87,10 +97,29 @@ impl<'t> Request<'t> {
     }
 }
 
+/// The terms on which a graph is resolved.
+#[derive(Clone, Copy)]
+pub(crate) struct Resolution<'r> {
+    pub(crate) workspace: &'r Workspace<'r>,
+    pub(crate) options: &'r Options,
+    pub(crate) rules: Rules,
+    /// `true` if the dependencies of tests never count, as in `cargo install`.
+    pub(crate) is_published: bool,
+}
+
+impl Resolution<'_> {
+    fn unifies_features(&self) -> bool {
+        self.rules.follow_resolver() && self.workspace.has_first_resolver()
+    }
+}
+
 struct Resolver<'r> {
     graph: Graph,
-    workspace: &'r Workspace<'r>,
-    options: &'r Options,
+    terms: Resolution<'r>,
+    /// `true` in the first pass of resolver 1, which treats all platforms as one.
+    is_unifying: bool,
+    /// The requests that this pass has found for each package.
+    unified: BTreeMap<usize, BTreeSet<String>>,
     fetch: &'r mut dyn FnMut(&Locked) -> Option<Outline>,
     /// `None` for a package that has not been fetched.
     manifests: BTreeMap<usize, Option<Rc<Manifest>>>,
@@ -112,15 +141,6 @@ impl Graph {
         if is_host { &self.host } else { &self.target }
     }
 
-    /// Returns `true` if a dependency is declared for the platform that would use it.
-    fn applies(&self, key: Key, dependency: &Dependency) -> bool {
-        let is_host = key.is_host || dependency.phase == Phase::Build;
-        dependency
-            .condition
-            .as_ref()
-            .is_none_or(|condition| self.destination(is_host).matches(condition))
-    }
-
     /// Returns `true` if a node has the feature `NAME` or `DEPENDENCY/NAME`.
     pub(crate) fn has_feature(&self, node: &Node, feature: &str) -> bool {
         let Some((name, feature)) = feature.split_once('/') else {
@@ -135,22 +155,29 @@ impl Graph {
     pub(crate) fn resolve(
         target: Destination,
         lock: Lock,
-        workspace: &Workspace<'_>,
-        options: &Options,
+        terms: Resolution<'_>,
         fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
     ) -> Result<Self> {
-        let host = Destination::new(Platform::HOST, Default::default());
-        let graph = Self { lock, nodes: [].into(), roots: vec![], target, host };
-        let mut resolver =
-            Resolver { graph, workspace, options, fetch, manifests: [].into(), queue: vec![] };
-        resolver.add_roots()?;
-        while let Some((key, request)) = resolver.queue.pop() {
-            if resolver.node(key).requests.insert(request.clone()) {
-                resolver.apply(key, &request)?;
-            }
+        let host = Destination::new(Platform::HOST, Default::default(), terms.rules);
+        let mut resolver = Resolver {
+            graph: Self { lock, nodes: [].into(), roots: vec![], target, host },
+            terms,
+            is_unifying: terms.unifies_features(),
+            unified: [].into(),
+            fetch,
+            manifests: [].into(),
+            queue: vec![],
+        };
+
+        if resolver.is_unifying {
+            resolver.run()?;
+            let nodes = std::mem::take(&mut resolver.graph.nodes).into_iter();
+            resolver.unified = nodes.map(|(key, node)| (key.package, node.requests)).collect();
+            resolver.graph.roots.clear();
+            resolver.is_unifying = false;
         }
-        let is_complete = resolver.manifests.values().all(Option::is_some);
-        if is_complete { Ok(resolver.graph) } else { Err(Error::Incomplete) }
+        resolver.run()?;
+        Ok(resolver.graph)
     }
 }
 
@@ -159,50 +186,50 @@ impl Resolver<'_> {
         self.graph.nodes.get_mut(&key).expect("a key is created with its node")
     }
 
-    fn add_roots(&mut self) -> Result<()> {
-        let mut unused: BTreeSet<_> = self.options.features.iter().collect();
-        let mut names = Vec::new();
-        for manifest in self.workspace.selected(&self.options.packages)? {
-            let manifest = Rc::new(Manifest { is_member: true, ..manifest });
+    fn run(&mut self) -> Result<()> {
+        for root in roots::requested(self.terms)? {
+            if !root.is_built && !self.is_unifying {
+                continue;
+            }
+
+            let manifest = Rc::new(Manifest { is_member: true, ..root.manifest });
             let package = self.graph.lock.local(manifest.name(), manifest.version())?;
             let key = self.add(package, &manifest, false);
             self.graph.roots.push(key);
-            if !self.options.no_default_features {
-                self.queue.push((key, "default".into()));
-            }
-            let has_dependency =
-                |name: &str| manifest.dependencies.iter().any(|dependency| dependency.name == name);
-            for feature in &self.options.features {
-                let request = match feature.split_once('/') {
-                    Some((name, own)) if name == manifest.name() => own,
-                    Some((name, _)) if has_dependency(name) => feature,
-                    None if manifest.features.contains_key(feature) => feature,
-                    _ => continue,
-                };
-                self.queue.push((key, request.into()));
-                unused.remove(feature);
-            }
-            names.push(manifest.name().to_owned());
+            self.queue.extend(root.features.into_iter().map(|feature| (key, feature)));
         }
-        match unused.pop_first() {
-            Some(feature) => {
-                Err(Error::NoFeature { package: names.join(", "), feature: feature.clone() })
+
+        while let Some((key, request)) = self.queue.pop() {
+            if self.node(key).requests.insert(request.clone()) {
+                self.apply(key, &request)?;
             }
-            None => Ok(()),
         }
+        if self.manifests.values().all(Option::is_some) { Ok(()) } else { Err(Error::Incomplete) }
     }
 
     /// Adds the node of a package unless it exists, and requests its required dependencies.
     fn add(&mut self, package: usize, manifest: &Rc<Manifest>, is_host: bool) -> Key {
-        let key = Key { package, is_host: is_host || manifest.find(&[Kind::Macro]).is_some() };
-        self.graph.nodes.entry(key).or_insert_with(|| Node {
-            manifest: manifest.clone(),
-            features: [].into(),
-            dependencies: [].into(),
-            requests: [].into(),
-        });
+        let is_host = !self.is_unifying && (is_host || manifest.find(&[Kind::Macro]).is_some());
+        let key = Key { package, is_host };
+        if let Entry::Vacant(place) = self.graph.nodes.entry(key) {
+            place.insert(Node {
+                manifest: manifest.clone(),
+                features: [].into(),
+                dependencies: [].into(),
+                requests: [].into(),
+            });
+            let unified = self.unified.get(&package).into_iter().flatten();
+            self.queue.extend(unified.map(|request| (key, request.clone())));
+        }
         self.queue.push((key, REQUIRED.into()));
         key
+    }
+
+    /// Returns `true` if a dependency is declared for the platform that would use it.
+    fn applies(&self, key: Key, dependency: &Dependency) -> bool {
+        let destination = self.graph.destination(key.is_host || dependency.phase == Phase::Build);
+        self.is_unifying
+            || dependency.condition.as_ref().is_none_or(|condition| destination.matches(condition))
     }
 
     fn apply(&mut self, key: Key, request: &str) -> Result<()> {
@@ -215,7 +242,7 @@ impl Resolver<'_> {
                 let is_optional = manifest.dependencies.iter().any(|dependency| {
                     dependency.name == name
                         && dependency.is_optional
-                        && self.graph.applies(key, dependency)
+                        && self.applies(key, dependency)
                 });
                 if is_optional {
                     self.queue.push((key, format!("dep:{name}")));
@@ -254,10 +281,11 @@ impl Resolver<'_> {
     /// Enables the wanted dependencies of a node, and passes its earlier requests on to them.
     fn enable(&mut self, key: Key, is_wanted: impl Fn(&Dependency) -> bool) -> Result<()> {
         let manifest = self.node(key).manifest.clone();
-        let is_tested = self.options.tests && self.graph.roots.contains(&key);
+        let has_tests = self.terms.options.tests || self.is_unifying && !self.terms.is_published;
+        let is_tested = has_tests && self.graph.roots.contains(&key);
         for (position, dependency) in manifest.dependencies.iter().enumerate() {
             if !is_wanted(dependency)
-                || !self.graph.applies(key, dependency)
+                || !self.applies(key, dependency)
                 || dependency.phase == Phase::Development && !is_tested
             {
                 continue;
@@ -283,7 +311,11 @@ impl Resolver<'_> {
     fn load(&mut self, package: usize, dependency: &Dependency) -> Result<Option<Manifest>> {
         let locked = &self.graph.lock.packages[package];
         if locked.is_local() {
-            return self.graph.lock.local_manifest(self.workspace, package, dependency).map(Some);
+            return self
+                .graph
+                .lock
+                .local_manifest(self.terms.workspace, package, dependency)
+                .map(Some);
         }
         (self.fetch)(locked).map(|outline| fetched_manifest(&outline, locked)).transpose()
     }

@@ -8,7 +8,8 @@ use crate::{
     graph::Graph,
     paths::{CONFIG_FILES, MANIFEST_FILE, TOOLCHAIN_FILES, in_ancestors, join},
     platform::Destination,
-    schema::{config::Words, manifest::ManifestFile},
+    rules::Rules,
+    schema::config::Words,
     workspace::Workspace,
 };
 
@@ -30,8 +31,8 @@ const HARMLESS_IN_DEPENDENCY: &str = "branch default-features default_features f
     public registry registry-index rev tag version workspace";
 
 /// The options of `-C` that a build does not follow.
-const IGNORED_CODEGEN: [&str; 5] =
-    ["linker", "linker-flavor", "llvm-args", "passes", "profile-use"];
+const IGNORED_CODEGEN: &str = "default-linker-libraries instrument-coverage link-dead-code link-self-contained \
+    linker linker-flavor llvm-args passes prefer-dynamic profile-generate profile-use relro-level";
 
 /// Lists the settings in Cargo's configuration and in `rustflags`.
 pub(crate) fn in_config(
@@ -55,9 +56,25 @@ pub(crate) fn in_config(
             }
         }
     }
-    for option in IGNORED_CODEGEN {
+    for option in IGNORED_CODEGEN.split(' ') {
         if destination.flags.codegen(option).next().is_some() {
             warnings.push(format!("`-C {option}` in `rustflags` is ignored"));
+        }
+    }
+
+    if destination.platform.is_native() {
+        let is_fixed = destination
+            .flags
+            .codegen("relocation-model")
+            .any(|model| !["pic", "pie"].contains(&model));
+        let changes = [
+            (!destination.features.contains("crt-static"), "-C target-feature=-crt-static"),
+            (is_fixed, "-C relocation-model"),
+        ];
+        for (_, flag) in changes.iter().filter(|(is_given, _)| *is_given) {
+            warnings.push(format!(
+                "`{flag}` in `rustflags` does not change the link; programs are static and position-independent"
+            ));
         }
     }
     warnings
@@ -143,14 +160,15 @@ pub(crate) fn in_packages(workspace: &Workspace<'_>, graph: &Graph) -> Vec<Strin
 }
 
 /// Lists the settings in the manifest of a workspace.
-pub(crate) fn in_manifest(root: &ManifestFile) -> Vec<String> {
+pub(crate) fn in_manifest(workspace: &Workspace<'_>, rules: Rules) -> Vec<String> {
+    let root = &workspace.root;
     let mut warnings = Vec::new();
     for (key, field) in [("cargo-features", &root.cargo_features), ("replace", &root.replace)] {
         if field.is_present() {
             warnings.push(format!("`{key}` in `{MANIFEST_FILE}` is ignored"));
         }
     }
-    if uses_first_resolver(root) {
+    if workspace.has_first_resolver() && !rules.follow_resolver() {
         warnings.push(format!(
             "resolver 1 is ignored, so crates may get fewer features; add `resolver = \"2\"` to `{MANIFEST_FILE}`"
         ));
@@ -158,15 +176,15 @@ pub(crate) fn in_manifest(root: &ManifestFile) -> Vec<String> {
     warnings
 }
 
-fn uses_first_resolver(root: &ManifestFile) -> bool {
-    let package = root.package.get();
-    let workspace = root.workspace.get();
-    let declared = workspace.and_then(|workspace| workspace.resolver.as_str());
-    if let Some(resolver) = declared.or_else(|| package?.resolver.as_str()) {
-        return resolver == "1";
-    }
-    // Only the edition of a root package implies a later resolver.
-    let Some(package) = package else { return true };
-    let edition = package.edition.as_str().or_else(|| workspace?.package.edition.as_str());
-    edition.is_none_or(|edition| edition < "2021")
+/// Lists the selected packages that Cargo would link as native libraries.
+pub(crate) fn in_native_targets(graph: &Graph) -> Vec<String> {
+    let manifests = graph.roots.iter().map(|key| &graph.nodes[key].manifest);
+    let libraries = manifests.filter(|manifest| {
+        graph.target.platform.is_native()
+            && manifest.targets.iter().any(|target| target.table.is_linked_library())
+    });
+    let warning = |name: &str| {
+        format!("`crate-type` of `{name}` is ignored; for a native target, only programs are built")
+    };
+    libraries.map(|manifest| warning(manifest.name())).collect()
 }

@@ -26,6 +26,9 @@ mod platform;
 mod profile;
 #[doc(hidden)]
 pub mod project;
+#[doc(hidden)]
+pub mod published;
+mod rules;
 mod schema;
 mod units;
 mod workspace;

@@ -1,9 +1,9 @@
 //! The names with which a profile selects a package, such as `a`, `a@1.2` and `URL#a:1.2.3`.
 
-use crate::{Locked, origin::Origin};
+use crate::{Locked, origin::Origin, rules::Rules};
 
 /// Returns `true` if a spec selects a package of the lock file.
-pub(crate) fn selects(spec: &str, package: &Locked) -> bool {
+pub(crate) fn selects(spec: &str, package: &Locked, rules: Rules) -> bool {
     let (address, rest) = match spec.split_once('#') {
         Some((address, rest)) => (Some(address), rest),
         None if spec.contains("://") => (Some(spec), ""),
@@ -21,6 +21,16 @@ pub(crate) fn selects(spec: &str, package: &Locked) -> bool {
     name == Some(&package.name)
         && has_version(&package.version, version)
         && address.is_none_or(|address| is_from(package, address))
+        && repository
+            .is_none_or(|address| !rules.follow_addresses() || is_spelt_as(package, address))
+}
+
+/// Unlike a patch, a spec does not take `a` for `a/` or `a.git`.
+fn is_spelt_as(package: &Locked, address: &str) -> bool {
+    let source = package.source.as_deref().and_then(|source| source.strip_prefix("git+"));
+    source.is_none_or(|source| {
+        source.split(['?', '#']).next() == Some(address.trim_start_matches("git+"))
+    })
 }
 
 /// A version without all three numbers stands for each release that begins with it.

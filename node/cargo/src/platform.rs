@@ -1,11 +1,14 @@
 //! The platforms that code is compiled for.
 
+mod features;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cargo_platform::Cfg;
 use serde::{Deserialize, Serialize};
 
-use crate::flags::Flags;
+use self::features::Table;
+use crate::{flags::Flags, rules::Rules};
 
 /// The equivalent of Cargo's `--target`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +68,16 @@ impl Platform {
         matches!(self, Self::X86_64Linux | Self::Aarch64Linux)
     }
 
+    /// Returns the values of `-C target-cpu` that our rustc supports, beginning with the default.
+    pub(crate) fn processors(self) -> &'static [&'static str] {
+        match self {
+            Self::Wasip1 | Self::Wasip2 | Self::Unknown => &["generic", "mvp"],
+            Self::V1None => &["mvp", "generic"],
+            Self::X86_64Linux => &["x86-64"],
+            Self::Aarch64Linux => &["generic"],
+        }
+    }
+
     /// Returns the conditions that hold, apart from the features of the processor.
     fn cfg(self) -> Vec<String> {
         let family = if self.is_native() { LINUX_SETTINGS } else { WASM_SETTINGS };
@@ -97,20 +110,36 @@ pub(crate) struct Destination {
     /// The features of the processor.
     pub(crate) features: BTreeSet<String>,
     cfg: Vec<Cfg>,
+    /// `true` if `cfg(debug_assertions)` holds in the name of a table. Cargo asks rustc without the
+    /// profile's flags, so that is the case even for a release. Build scripts follow the profile.
+    has_assertions: bool,
 }
 
 impl Destination {
-    pub(crate) fn new(platform: Platform, flags: Flags) -> Self {
-        let features = processor_features(platform, &flags);
-        let of_features = features.iter().map(|feature| format!("target_feature={feature:?}"));
-        let cfg = platform.cfg().into_iter().chain(of_features).flat_map(|text| text.parse());
-        let cfg = cfg.chain(flags.values("--cfg").flat_map(str::parse)).collect();
-        Self { platform, flags, features, cfg }
+    pub(crate) fn new(platform: Platform, flags: Flags, rules: Rules) -> Self {
+        let features = processor_features(platform, &flags, rules);
+        let mut conditions = platform.cfg();
+        let mut tested = features.clone();
+        if rules.follow_all_conditions() {
+            if let Some(strategy) = flags.codegen("panic").last() {
+                conditions.retain(|condition| !condition.starts_with("panic="));
+                conditions.push(format!("panic={strategy:?}"));
+            }
+            tested.retain(|feature| Table::new(platform).is_condition(feature));
+        }
+        conditions.extend(tested.iter().map(|feature| format!("target_feature={feature:?}")));
+
+        let cfg = conditions.iter().map(String::as_str).chain(flags.values("--cfg"));
+        let cfg = cfg.flat_map(str::parse).collect();
+        let has_assertions = rules.follow_all_conditions() && flags.keep_debug_assertions();
+        Self { platform, flags, features, cfg, has_assertions }
     }
 
     /// Returns `true` if the condition in `[target.CONDITION]` holds.
     pub(crate) fn matches(&self, condition: &cargo_platform::Platform) -> bool {
-        condition.matches(&self.platform.triple(), &self.cfg)
+        let assertions = "debug_assertions".parse().ok().filter(|_| self.has_assertions);
+        let cfg = Vec::from_iter(self.cfg.iter().cloned().chain(assertions));
+        condition.matches(&self.platform.triple(), &cfg)
     }
 
     /// Returns the variables that describe the platform to a build script.
@@ -129,27 +158,34 @@ impl Destination {
 }
 
 /// Returns the features of the processor, after the changes by the platform and by the flags.
-fn processor_features(platform: Platform, flags: &Flags) -> BTreeSet<String> {
-    let (processor, platform_changes) = match platform {
-        Platform::Wasip1 | Platform::Wasip2 => ("generic", "+crt-static"),
-        Platform::Unknown => ("generic", ""),
-        Platform::V1None => ("mvp", "+mutable-globals"),
-        Platform::X86_64Linux => ("x86-64", "+crt-static,+fxsr,+sse,+sse2"),
-        Platform::Aarch64Linux => ("generic", "+crt-static,+neon"),
+fn processor_features(platform: Platform, flags: &Flags, rules: Rules) -> BTreeSet<String> {
+    let platform_changes = match platform {
+        Platform::Wasip1 | Platform::Wasip2 => "+crt-static",
+        Platform::Unknown => "",
+        Platform::V1None => "+mutable-globals",
+        Platform::X86_64Linux => "+crt-static,+fxsr,+sse,+sse2",
+        Platform::Aarch64Linux => "+crt-static,+neon",
     };
+    let processor = flags.codegen("target-cpu").last().unwrap_or(platform.processors()[0]);
     let mut features = BTreeSet::new();
-    if !platform.is_native() && flags.codegen("target-cpu").last().unwrap_or(processor) != "mvp" {
+    if !platform.is_native() && processor != "mvp" {
         features.extend(GENERIC_FEATURES.split(',').map(String::from));
     }
+
+    let table = Table::new(platform);
+    let is_exact = rules.follow_all_conditions();
     let lists = [platform_changes].into_iter().chain(flags.codegen("target-feature"));
     for change in lists.flat_map(|list| list.split(',')) {
         if let Some(added) = change.strip_prefix('+') {
             features.insert(added.into());
-            if added == "relaxed-simd" {
-                features.insert("simd128".into());
+            if is_exact || added == "relaxed-simd" {
+                features.extend(table.closure(added));
             }
         } else if let Some(removed) = change.strip_prefix('-') {
             features.remove(removed);
+            if is_exact {
+                features.retain(|feature| !table.closure(feature).contains(removed));
+            }
         }
     }
     features

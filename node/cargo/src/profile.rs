@@ -12,6 +12,7 @@ use crate::{
     manifest::Manifest,
     package_spec::selects,
     paths::MANIFEST_FILE,
+    rules::Rules,
     schema::{
         lenient,
         manifest::ManifestFile,
@@ -62,8 +63,7 @@ pub(crate) struct Profiles<'w> {
     overrides: Vec<&'w ProfileTable>,
     /// The settings in `rustflags`.
     forced: Settings,
-    /// `false` under the rules that know only `NAME` and `NAME@VERSION`.
-    knows_all_specs: bool,
+    rules: Rules,
 }
 
 impl<'w> Profiles<'w> {
@@ -72,14 +72,14 @@ impl<'w> Profiles<'w> {
         config: &'w Config,
         wanted: &str,
         flags: &Flags,
-        knows_all_specs: bool,
+        rules: Rules,
     ) -> Result<Self> {
         let with_base = |base: Base, overrides| Self {
             base,
             defaults: base.defaults(),
             overrides,
             forced: forced(flags),
-            knows_all_specs,
+            rules,
         };
         let mut files = vec![&root.profiles];
         files.extend(config.layers.iter().map(|layer| &layer.file.profiles));
@@ -119,13 +119,14 @@ impl<'w> Profiles<'w> {
         }
         let wildcard = (!package.is_member).then_some("*");
         let exact = format!("{}@{}", package.name(), package.version());
-        let plain = [package.name(), &exact].into_iter().filter(|_| !self.knows_all_specs);
+        // The earliest rules know only `NAME` and `NAME@VERSION`.
+        let plain = [package.name(), &exact].into_iter().filter(|_| !self.rules.follow_origins());
         for spec in wildcard.into_iter().chain(plain) {
             layers.extend(self.tables().filter_map(|table| table.package_override(spec)));
         }
         let named = self
             .package_overrides()
-            .filter(|(spec, _)| self.knows_all_specs && selects(spec, locked));
+            .filter(|(spec, _)| self.rules.follow_origins() && selects(spec, locked, self.rules));
         layers.extend(named.map(|(_, settings)| settings));
         if !is_host {
             layers.push(&self.forced);
@@ -155,7 +156,7 @@ impl<'w> Profiles<'w> {
         );
         for package in &lock.packages {
             if let [first, second, ..] =
-                Vec::from_iter(specs.iter().filter(|spec| selects(spec, package)))[..]
+                Vec::from_iter(specs.iter().filter(|spec| selects(spec, package, self.rules)))[..]
             {
                 let why = format!(
                     "the profile has settings for `{first}` and for `{second}`, which both select `{}`",
@@ -174,7 +175,7 @@ impl<'w> Profiles<'w> {
             let is_followed = |package: &Locked| {
                 let is_plain =
                     spec == package.name || spec == format!("{}@{}", package.name, package.version);
-                selects(spec, package) && (self.knows_all_specs || is_plain)
+                selects(spec, package, self.rules) && (self.rules.follow_origins() || is_plain)
             };
             if !lock.packages.iter().any(is_followed) {
                 warnings

@@ -1,7 +1,4 @@
 //! Plans a workspace with its own configuration, as programs or as modules.
-//!
-//! A project must keep its derivations in all later releases. A change that alters any plan
-//! therefore needs a new number for [`Request::rules`], which the pinned package set chooses.
 
 use std::{
     borrow::Cow,
@@ -12,30 +9,21 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
-    Error, Locked, Options, Outline, Plan, Platform, Result, checks,
+    Locked, Options, Outline, Plan, Platform, Result, checks,
     config::Config,
-    graph::Graph,
+    flags::Flags,
+    graph::{Graph, Resolution},
     ignored,
     lock::Lock,
     manifest::Manifest,
     outline, patches,
     paths::{LOCK_FILE, MANIFEST_FILE, README_FILES, join},
     profile::Profiles,
+    rules::Rules,
     schema::lock::LockFile,
     units,
     workspace::Workspace,
 };
-
-/// The newest rules.
-const RULES_MAX: u32 = 3;
-
-/// The first rules under which a plan follows Cargo's configuration and `lto`, and a package gets
-/// the files outside its directory that it names.
-const RULES_WITH_CONFIG: u32 = 2;
-
-/// The first rules under which a plan compares the origins of packages, knows all their names in a
-/// profile, follows symlinks to Cargo's files, and fails where `cargo build --locked` does.
-const RULES_WITH_ORIGINS: u32 = 3;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -50,6 +38,9 @@ pub struct Request {
     pub modules: bool,
     /// Flags that precede those of the configuration.
     pub rustflags: Vec<String>,
+    /// Follow `cargo install --locked`, which ignores a crate's configuration, its lints, and the
+    /// dependencies of its tests.
+    pub published: bool,
     #[serde(flatten)]
     pub options: Options,
 }
@@ -57,7 +48,7 @@ pub struct Request {
 impl Request {
     /// Returns an outline as the rules of this request see it.
     pub(crate) fn view<'o>(&self, outline: &'o Outline) -> Cow<'o, Outline> {
-        match self.rules >= RULES_WITH_ORIGINS {
+        match Rules(self.rules).follow_origins() {
             true => Cow::Owned(outline.following_symlinks()),
             false => Cow::Borrowed(outline),
         }
@@ -94,59 +85,64 @@ pub fn plan(
     request: &Request,
     fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
 ) -> Result<Planned> {
-    let &Request { ref options, rules, modules, .. } = request;
-    if rules > RULES_MAX {
-        let why = format!("the packages need the rules {rules}; upgrade Assize");
-        return Err(Error::Invalid { file: "assize.lock".into(), why });
-    }
-    let follows_config = rules >= RULES_WITH_CONFIG;
-    let is_exact = rules >= RULES_WITH_ORIGINS;
+    let &Request { ref options, modules, published, .. } = request;
+    let rules = Rules(request.rules);
+    rules.check_known()?;
+
+    let is_exact = rules.follow_origins();
     let outline = &*request.view(outline);
     let workspace = Workspace::read(outline, &request.directory)?;
     let selected = workspace.selected(&options.packages)?;
     let first = selected.first();
     let directory = first.map(|package| package.directory.clone()).unwrap_or_default();
-    let config = if follows_config {
+    let config = if rules.follow_config() && !published {
         Config::read(outline, if modules { &directory } else { &workspace.directory })?
     } else {
         Config::default()
     };
+
     let target = request.target.or(config.target()).unwrap_or_default();
-    let destination = config.destination(target, &request.rustflags);
-    let profile = options.profile.as_deref().unwrap_or("release");
-    let profiles = Profiles::new(&workspace.root, &config, profile, &destination.flags, is_exact)?;
-    let lock = Lock::read(&workspace, is_exact.then(|| patches::read(&workspace, &config)))?;
-    let version = request.version.as_deref().unwrap_or_default();
-    if is_exact {
-        checks::lock_is_current(&workspace, &lock)?;
-        // Cargo also checks the profiles that it does not use.
-        let declared = workspace.root.profiles.keys().map(String::as_str);
-        for name in declared.chain(["dev", "release", profile]) {
-            Profiles::new(&workspace.root, &config, name, &destination.flags, true)?
-                .check_specs(&lock)?;
-        }
+    let destination = config.destination(target, &request.rustflags, rules);
+    if rules.follow_all_conditions() {
+        checks::processor_is_supported(&destination)?;
     }
-    let graph = Graph::resolve(destination, lock, &workspace, options, fetch)?;
-    let lto = follows_config && !options.tests && profiles.has_lto();
+    let profile = options.profile.as_deref().unwrap_or("release");
+    let profiles = Profiles::new(&workspace.root, &config, profile, &destination.flags, rules)?;
+    let lock = Lock::read(&workspace, is_exact.then(|| patches::read(&workspace, &config)))?;
+    if is_exact && !published {
+        check_workspace(&workspace, &lock, &config, profile, rules)?;
+    }
+
+    let resolution = Resolution { workspace: &workspace, options, rules, is_published: published };
+    let graph = Graph::resolve(destination, lock, resolution, fetch)?;
+    let lto = rules.follow_config() && !options.tests && profiles.has_lto();
     let variables = config.variables();
-    let choices = units::Choices { tests: options.tests, modules, lto, variables };
+    let choices = units::Choices {
+        tests: options.tests,
+        modules,
+        lto,
+        is_published: published,
+        rules,
+        variables,
+    };
     let mut plan = units::plan(&graph, &profiles, &choices)?;
     if is_exact {
         checks::names_are_unique(&graph, &plan)?;
-        checks::compiler_suffices(&graph, &plan, version)?;
+        let version = request.version.as_deref().unwrap_or_default();
+        checks::compiler_suffices(&graph, &plan, version, published)?;
     }
+
     let mut warnings = BTreeSet::new();
-    if follows_config {
+    if rules.follow_config() {
         add_named_files(outline, &graph, &choices.variables, &mut plan);
         add_variables(outline, &graph, &mut plan);
-        warnings.extend(profiles.ignored(&graph.lock, target));
-        warnings.extend(ignored::in_manifest(&workspace.root));
-        warnings.extend(ignored::in_config(&config, &graph.target, is_exact));
-        for package in &selected {
-            warnings.extend(ignored::in_directory(outline, &config, &package.directory, version));
+        // Nobody but its author can change a published crate.
+        if !published {
+            warnings = ignored_settings(request, &workspace, &selected, &config, &graph);
+            warnings.extend(profiles.ignored(&graph.lock, target));
         }
-        warnings.extend(ignored::in_packages(&workspace, &graph));
     }
+
     let last_root = plan.roots.iter().map(|root| &plan.units[*root]).rfind(|unit| !unit.is_host);
     let used = BTreeSet::from_iter(plan.units.iter().map(|unit| unit.package));
     Ok(Planned {
@@ -164,6 +160,54 @@ pub fn plan(
         warnings,
         plan,
     })
+}
+
+/// Fails where `cargo build --locked` does before it resolves any features.
+fn check_workspace(
+    workspace: &Workspace<'_>,
+    lock: &Lock,
+    config: &Config,
+    profile: &str,
+    rules: Rules,
+) -> Result<()> {
+    checks::lock_is_current(workspace, lock)?;
+    if rules.follow_addresses() {
+        checks::replacements_have_patches(lock)?;
+    }
+
+    // Cargo also checks the profiles that it does not use.
+    let declared = workspace.root.profiles.keys().map(String::as_str);
+    for name in declared.chain(["dev", "release", profile]) {
+        Profiles::new(&workspace.root, config, name, &Flags::default(), rules)?
+            .check_specs(lock)?;
+    }
+    Ok(())
+}
+
+/// Returns a warning for each setting outside the profiles that a plan does not follow.
+fn ignored_settings(
+    request: &Request,
+    workspace: &Workspace<'_>,
+    selected: &[Manifest],
+    config: &Config,
+    graph: &Graph,
+) -> BTreeSet<String> {
+    let rules = Rules(request.rules);
+    let version = request.version.as_deref().unwrap_or_default();
+
+    let mut warnings = BTreeSet::from_iter(ignored::in_manifest(workspace, rules));
+    warnings.extend(ignored::in_config(config, &graph.target, rules.follow_origins()));
+    for package in selected {
+        warnings.extend(ignored::in_directory(
+            workspace.outline,
+            config,
+            &package.directory,
+            version,
+        ));
+    }
+    warnings.extend(ignored::in_packages(workspace, graph));
+    warnings.extend(ignored::in_native_targets(graph));
+    warnings
 }
 
 /// Gives each package of the workspace the files outside its directory that it may read.

@@ -9,6 +9,7 @@ use crate::{
     manifest::{Phase, Target},
     platform::{Destination, Platform},
     profile::Profiles,
+    rules::Rules,
     schema::profile::Profile,
 };
 
@@ -20,6 +21,8 @@ pub(crate) struct Choices {
     /// Link a `cdylib` instead of the programs. Its unit has the kind [`Kind::Program`].
     pub(crate) modules: bool,
     pub(crate) lto: bool,
+    pub(crate) is_published: bool,
+    pub(crate) rules: Rules,
     pub(crate) variables: BTreeMap<String, String>,
 }
 
@@ -174,9 +177,10 @@ impl Planner<'_> {
             format!("--remap-path-prefix=/in/src={}", shown.unwrap_or_default()),
             mode.into(),
         ];
-        match locked.source {
-            Some(_) => flags.push("--cap-lints=allow".into()),
-            None => flags.extend(node.manifest.lints.clone()),
+        if locked.source.is_some() || self.choices.is_published {
+            flags.push("--cap-lints=allow".into());
+        } else {
+            flags.extend(node.manifest.lints.clone());
         }
         if target.kind == Kind::Macro {
             flags.push("--extern=proc_macro".into());
@@ -260,6 +264,9 @@ impl Planner<'_> {
         set("TARGET", &destination.platform.triple());
         set("HOST", &Platform::HOST.triple());
         set("NUM_JOBS", "1");
+        if self.choices.rules.follow_all_conditions() {
+            set("RUSTDOC", "rustdoc");
+        }
         set("CARGO_ENCODED_RUSTFLAGS", &destination.flags.words.join("\x1f"));
         set("PROFILE", self.profiles.base.variable());
         set("OPT_LEVEL", profile.opt_level.as_str());

@@ -34,8 +34,23 @@ impl<'o> Workspace<'o> {
         self.root.workspace.get()
     }
 
-    fn has_root_package(&self) -> bool {
+    pub(crate) fn has_root_package(&self) -> bool {
         self.root.package.get().is_some()
+    }
+
+    pub(crate) fn has_first_resolver(&self) -> bool {
+        let package = self.root.package.get();
+        let declared = self.table().and_then(|table| table.resolver.as_str());
+        if let Some(resolver) = declared.or_else(|| package?.resolver.as_str()) {
+            return resolver == "1";
+        }
+
+        // Only the edition of a root package implies a later resolver.
+        let Some(package) = package.filter(|package| package.edition.is_present()) else {
+            return true;
+        };
+        let edition = package.edition.as_str().or_else(|| self.table()?.package.edition.as_str());
+        edition.is_none_or(|edition| edition < "2021")
     }
 
     /// Returns `true` if a directory is outside the workspace, or below a path in `exclude`.

@@ -80,7 +80,7 @@ fn compare(workspace: &str, command: &str, options: Value) {
         })
         .collect();
     let mut request = options.clone();
-    (request["target"], request["rules"]) = (triple.into(), 3.into());
+    (request["target"], request["rules"]) = (triple.into(), 4.into());
     let request = serde_json::from_value(request).unwrap();
     let planned = project::plan(&outline(&directory), &request, &mut |locked| {
         manifests[&(&*locked.name, &*locked.version)].parent().map(outline)
@@ -144,6 +144,10 @@ fn units_equal_those_of_cargo() {
 
 /// Plans a program with a build script.
 fn plan_program(target: Option<&str>, config: &str) -> Planned {
+    try_program(target, config, 4).unwrap()
+}
+
+fn try_program(target: Option<&str>, config: &str, rules: u32) -> Result<Planned, Error> {
     let files = json!({
         ".cargo/config.toml": config,
         "Cargo.toml": "[package]\nname = 'a'\nedition = '2024'",
@@ -151,26 +155,96 @@ fn plan_program(target: Option<&str>, config: &str) -> Planned {
         "build.rs": "",
         "src/main.rs": "",
     });
-    let request = serde_json::from_value(json!({ "target": target, "rules": 3 })).unwrap();
-    project::plan(&serde_json::from_value(files).unwrap(), &request, &mut |_| None).unwrap()
+    let request = serde_json::from_value(json!({ "target": target, "rules": rules })).unwrap();
+    project::plan(&serde_json::from_value(files).unwrap(), &request, &mut |_| None)
+}
+
+fn assert_conditions_of_rustc(target: &str, flag: &str) {
+    let mut rustc = Command::new("rustc");
+    rustc.args(["-O", "--print=cfg", "--target", target, flag]).env_remove("RUSTC_BOOTSTRAP");
+    let output = rustc.output().unwrap();
+    assert!(output.status.success(), "{target} {flag}");
+    let printed = String::from_utf8(output.stdout).unwrap().replace('"', "");
+    let expected = printed.lines().map(|line| line.trim_end_matches('=').to_owned());
+
+    let mut planned = plan_program(Some(target), &format!("build.rustflags = ['{flag}']"));
+    let mut found = BTreeSet::new();
+    for setting in planned.plan.units.pop().unwrap().script_settings {
+        let Some(condition) = setting.strip_prefix("CARGO_CFG_") else { continue };
+        let (name, values) = condition.split_once('=').unwrap();
+        for value in values.split(',').filter(|_| name != "FEATURE") {
+            found.insert(format!("{name}={value}").trim_end_matches('=').to_lowercase());
+        }
+    }
+    assert_eq!(found, expected.collect(), "{target} {flag}");
 }
 
 #[test]
 fn build_script_sees_the_conditions_of_rustc() {
-    for target in ["aarch64-unknown-linux-musl", "wasm32-wasip1", "x86_64-unknown-linux-musl"] {
-        let rustc = Command::new("rustc").args(["-O", "--print=cfg", "--target", target]).output();
-        let printed = String::from_utf8(rustc.unwrap().stdout).unwrap().replace('"', "");
-        let expected = printed.lines().map(|line| line.trim_end_matches('=').to_owned());
+    for (target, table, removed) in [
+        ("aarch64-unknown-linux-musl", include_str!("../src/platform/aarch64.txt"), "+sha3,-sha2"),
+        ("wasm32-wasip1", include_str!("../src/platform/wasm32.txt"), "+relaxed-simd,-simd128"),
+        ("x86_64-unknown-linux-musl", include_str!("../src/platform/x86_64.txt"), "+avx2,-sse4.1"),
+    ] {
+        assert_conditions_of_rustc(target, "-Cpanic=abort");
+        assert_conditions_of_rustc(target, &format!("-Ctarget-feature={removed}"));
 
-        let mut found = BTreeSet::new();
-        for setting in plan_program(Some(target), "").plan.units.pop().unwrap().script_settings {
-            let Some(condition) = setting.strip_prefix("CARGO_CFG_") else { continue };
-            let (name, values) = condition.split_once('=').unwrap();
-            for value in values.split(',').filter(|_| name != "FEATURE") {
-                found.insert(format!("{name}={value}").trim_end_matches('=').to_lowercase());
-            }
+        for name in table.lines().filter_map(|line| line.split([':', '*']).next()) {
+            // rustc accepts these two only together.
+            let names = if ["paca", "pacg"].contains(&name) { "paca,+pacg" } else { name };
+            assert_conditions_of_rustc(target, &format!("-Ctarget-feature=+{names}"));
         }
-        assert_eq!(found, expected.collect(), "{target}");
+    }
+}
+
+#[test]
+fn released_rules_keep_their_conditions() {
+    let config = "build.rustflags = ['-Ctarget-feature=+avx2', '-Cpanic=abort']";
+    let mut planned = try_program(Some("x86_64-unknown-linux-musl"), config, 3).unwrap();
+    let settings = planned.plan.units.pop().unwrap().script_settings;
+
+    assert!(settings.contains(&"CARGO_CFG_TARGET_FEATURE=avx2,crt-static,fxsr,sse,sse2".into()));
+    assert!(settings.contains(&"CARGO_CFG_PANIC=unwind".into()));
+    assert!(!settings.iter().any(|setting| setting.starts_with("RUSTDOC=")));
+}
+
+#[test]
+fn flags_that_a_native_build_cannot_follow_are_named() {
+    let native = Some("x86_64-unknown-linux-musl");
+    let refused = try_program(native, "build.rustflags = '-C target-cpu=native'", 4);
+    assert!(refused.err().unwrap().to_string().contains("`-C target-cpu=native`"));
+
+    for flag in ["target-feature=-crt-static", "relocation-model=static", "relro-level=off"] {
+        let warnings = plan_program(native, &format!("build.rustflags = '-C {flag}'")).warnings;
+        let option = flag.split('=').next().unwrap();
+        assert!(warnings.first().unwrap().starts_with(&format!("`-C {option}")), "{warnings:?}");
+    }
+}
+
+/// The program's tests ask for a further feature of its library, and its configuration for a flag.
+fn plan_old_program(request: Value) -> Planned {
+    let files = json!({
+        ".cargo/config.toml": "build.rustflags = ['--cfg=own']",
+        "Cargo.toml": "[package]\nname = 'a'\n[dependencies]\nb.path = 'b'\n[dev-dependencies]\nb = { path = 'b', features = ['x'] }",
+        "Cargo.lock": "[[package]]\nname = 'a'\nversion = '0.0.0'\ndependencies = ['b']\n[[package]]\nname = 'b'\nversion = '0.0.0'",
+        "src/main.rs": "",
+        "b/Cargo.toml": "[package]\nname = 'b'\n[features]\nx = []",
+        "b/src/lib.rs": "",
+    });
+    let request = serde_json::from_value(request).unwrap();
+    project::plan(&serde_json::from_value(files).unwrap(), &request, &mut |_| None).unwrap()
+}
+
+#[test]
+fn installation_ignores_tests_configuration_and_lints() {
+    for (request, expected) in [
+        (json!({ "rules": 3 }), [false, true, false]),
+        (json!({ "rules": 4 }), [true, true, false]),
+        (json!({ "rules": 4, "published": true }), [false, false, true]),
+    ] {
+        let library = plan_old_program(request.clone()).plan.units.remove(0);
+        let flags = ["--cfg=feature=\"x\"", "--cfg=own", "--cap-lints=allow"];
+        assert_eq!(flags.map(|flag| library.flags.contains(&flag.into())), expected, "{request}");
     }
 }
 

@@ -143,6 +143,11 @@ impl TargetTable {
         self.crate_types().iter().any(|crate_type| crate_type.as_str() == Some("cdylib"))
     }
 
+    pub(crate) fn is_linked_library(&self) -> bool {
+        let mut types = self.crate_types().iter().filter_map(Field::as_str);
+        types.any(|crate_type| ["cdylib", "dylib", "staticlib"].contains(&crate_type))
+    }
+
     fn crate_types(&self) -> &[Field<String>] {
         self.crate_type.or_alias(&self.crate_type_alias).get().map_or(&[], Vec::as_slice)
     }

@@ -12,7 +12,7 @@ use oracle::Oracle;
 use workspace::{Dice, Workspace};
 
 fn seeds() -> Range<u64> {
-    let text = env::var("CARGO_PLAN_SEEDS").unwrap_or("0..16".into());
+    let text = env::var("CARGO_PLAN_SEEDS").unwrap_or("0..24".into());
     let (first, last) = text.split_once("..").expect("a range");
     first.parse().unwrap()..last.parse().unwrap()
 }

@@ -9,8 +9,20 @@ use crate::upstream::{Upstream, library, to_toml, write, write_package};
 const MEMBERS: usize = 4;
 const FEATURES: [&str; 3] = ["a", "b", "c"];
 
-/// Cargo plans build scripts for the machine, and Assize for WASI. Neither meets these conditions.
-const CONDITIONS: [&str; 2] = ["cfg(target_os = \"unknown\")", "cfg(windows)"];
+/// Cargo plans build scripts for the machine, and Assize for WASI. Both agree on these conditions.
+const CONDITIONS: [&str; 5] = [
+    "cfg(target_os = \"unknown\")",
+    "cfg(windows)",
+    "cfg(debug_assertions)",
+    "cfg(not(debug_assertions))",
+    "cfg(target_feature = \"simd128\")",
+];
+
+const RUSTFLAGS: [&str; 3] = [
+    "-C target-feature=+relaxed-simd",
+    "-C target-feature=+relaxed-simd,-simd128",
+    "-C debug-assertions=no",
+];
 
 pub(crate) struct Dice(blake3::OutputReader);
 
@@ -129,11 +141,29 @@ fn add_patch(dice: &mut Dice, upstream: &Upstream, workspace: &mut Workspace) {
         dice.pick(&upstream.forks);
 }
 
+/// Makes the root a package, which asks for further features of a member.
+fn add_top_package(dice: &mut Dice, workspace: &mut Workspace) {
+    let top = library("top", "0.1.0");
+    for table in ["package", "features"] {
+        workspace.root[table] = top[table].clone();
+    }
+
+    let member = format!("m{}", dice.below(MEMBERS));
+    let kind = dice.pick(&["dependencies", "dev-dependencies"]);
+    workspace.root[kind][&member] = json!({ "path": member, "features": dice.features() });
+    if dice.one_in(3) {
+        workspace.options["packages"] = json!(["top"]);
+    } else if dice.one_in(2) {
+        let feature = format!("{}/b", workspace.options["packages"][0].as_str().unwrap());
+        workspace.options["features"].as_array_mut().unwrap().push(feature.into());
+    }
+}
+
 impl Workspace {
     pub(crate) fn generate(dice: &mut Dice, upstream: &Upstream) -> Self {
         let names = Vec::from_iter((0..MEMBERS).map(|member| format!("m{member}")));
         let mut workspace = Self {
-            root: json!({ "workspace": { "resolver": "2", "members": ["m*"], "exclude": ["outside"] } }),
+            root: json!({ "workspace": { "resolver": dice.pick(&["1", "2"]), "members": ["m*"], "exclude": ["outside"] } }),
             members: names.iter().map(|name| library(name, "0.1.0")).collect(),
             config: json!({}),
             options: json!({
@@ -159,6 +189,12 @@ impl Workspace {
         }
         if dice.one_in(2) {
             add_patch(dice, upstream, &mut workspace);
+        }
+        if dice.one_in(2) {
+            workspace.config["build"]["rustflags"] = dice.pick(&RUSTFLAGS).into();
+        }
+        if dice.one_in(3) {
+            add_top_package(dice, &mut workspace);
         }
         workspace
     }
@@ -189,7 +225,7 @@ impl Workspace {
         let lock = fs::read_to_string(directory.join("Cargo.lock"));
         let _ = fs::remove_dir_all(directory);
         lock.iter().for_each(|text| write(&directory.join("Cargo.lock"), text));
-        write(&directory.join("Cargo.toml"), &to_toml(&self.root));
+        write_package(directory, &self.root);
         write(&directory.join(".cargo/config.toml"), &to_toml(&self.config));
         write_package(&directory.join("outside/rate"), &library("rate", "1.0.5"));
         for manifest in &self.members {
