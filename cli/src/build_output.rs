@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use node::crates::CrateName;
 use node::machine::{
     RequestedOutput,
     build::unpacking::{self, DeliveryError},
@@ -12,7 +13,7 @@ use report::{
 };
 use store::Store;
 
-use crate::context::Context;
+use crate::{context::Context, targets::Targets};
 
 /// The options that control what happens to the outputs.
 #[derive(clap::Args, Debug)]
@@ -40,6 +41,7 @@ impl OutputArgs {
         &self,
         context: &Context,
         store: &Store,
+        targets: &Targets,
         outputs: &[RequestedOutput],
     ) -> Result<(), CliError> {
         if let Some(name) = &self.pin {
@@ -48,7 +50,12 @@ impl OutputArgs {
         if let Some(to) = &self.output {
             // A missing or damaged archive has an exit code of its own.
             outputs.iter().try_for_each(|output| store.open_nar(&output.nar).map(drop))?;
-            unpacking::deliver(store, outputs, to).map_err(explain)?;
+            unpacking::deliver(store, outputs, targets.layout, to).map_err(explain)?;
+            if targets.crates.iter().any(CrateName::is_native) {
+                context.tell(
+                    "note: native programs have no sandbox, so they can reach all that you can",
+                );
+            }
         }
         print(context, outputs)
     }
@@ -73,6 +80,7 @@ pub(crate) fn print(context: &Context, outputs: &[RequestedOutput]) -> Result<()
 fn explain(error: DeliveryError) -> CliError {
     CliError::from_error(Code::Failed, &error).hint(match error {
         DeliveryError::Io(..) => "choose a new directory, on a disk with free space",
+        DeliveryError::SameProgram { .. } => "give each of the two crates a directory of its own",
         _ => "remove it, or choose a new directory with `-o DIR`",
     })
 }

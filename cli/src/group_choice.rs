@@ -103,8 +103,12 @@ impl Names {
         words
     }
 
-    /// Says how to name a missing package if a further group has it.
+    /// Says how to name a missing package if a further group has it, and the native form of a crate
+    /// that has failed to build.
     pub(crate) fn add_hint(&self, context: &Context, error: CliError) -> CliError {
+        if error.code == Code::BuildFailed && !self.has_project {
+            return report::exit::suggest_native_crates(error, &self.texts);
+        }
         if error.code != Code::NotFound || self.has_project {
             return error;
         }

@@ -24,6 +24,7 @@ mod launch;
 mod passphrase;
 mod recipe;
 mod shells;
+mod targets;
 mod terminal;
 
 use std::process::ExitCode;

@@ -18,6 +18,8 @@ mod builders;
 pub mod compat;
 pub mod config;
 #[doc(hidden)]
+pub mod crates;
+#[doc(hidden)]
 pub mod daemon;
 #[doc(hidden)]
 pub mod duties;

@@ -148,7 +148,10 @@ pub(crate) fn request_at(source: &Path, attribute: &str, mode: Mode) -> io::Resu
     let root =
         sets.remove(PROJECT).ok_or_else(|| io::Error::other("the source tree has no project"))?;
     let attribute = (!attribute.is_empty()).then(|| attribute.into());
-    Ok(Request { root, sets, outlines: None, file: BUILD_FILE.into(), attribute, mode })
+    let mut request =
+        Request { root, sets, outlines: None, file: BUILD_FILE.into(), attribute, mode };
+    crate::crates::redirect(&mut request);
+    Ok(request)
 }
 
 /// Renames each derivation `NAME` to `PUBLISHER+NAME`. A policy can relax its rule for some names,

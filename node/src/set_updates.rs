@@ -9,6 +9,8 @@ use std::{
 use protocol::id::NarHash;
 use serde::Serialize;
 
+use crate::crates::CrateName;
+
 /// The step from one set of a group to another.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -77,7 +79,19 @@ pub(crate) fn compare_versions(
         let [before, after] = [old, new].map(|versions| versions.get(name).cloned().flatten());
         Some(PackageChange { name: name.clone(), change, before, after })
     };
-    BTreeSet::from_iter(old.keys().chain(new.keys())).into_iter().filter_map(compare).collect()
+
+    let mut names = BTreeSet::from_iter(old.keys().chain(new.keys()));
+    names.retain(|name| !repeats_bare_crate(name, old) && !repeats_bare_crate(name, new));
+    names.into_iter().filter_map(compare).collect()
+}
+
+/// Returns `true` for `crate:a@1.0.0` if that is the version of `crate:a`, whose change says it all.
+fn repeats_bare_crate(name: &str, versions: &Versions) -> bool {
+    let Some(named) = name.parse::<CrateName>().ok().filter(|named| named.version.is_some()) else {
+        return false;
+    };
+    let bare = versions.get(&named.with_version(None).to_string());
+    bare.is_some() && bare == versions.get(name)
 }
 
 pub(crate) fn compare_sources(before: &Path, after: &Path) -> io::Result<SourceChanges> {

@@ -7,8 +7,9 @@ local assize = import 'assize.libsonnet';
   // Hidden, because no registry has the compiler; see rust/README.md.
   rust:: (import '../rust/rust.libsonnet')(assize, packages.cc, packages.tools, packages.wasip2) +
          (import '../rust/macros.libsonnet')(assize, packages) + (import '../rust/bitcode.libsonnet')(assize, packages) +
-         (import '../rust/modules.libsonnet')(assize, packages) + (import '../rust/npm.libsonnet')(assize, packages) + {
-    rules:: 3,
+         (import '../rust/modules.libsonnet')(assize, packages) + (import '../rust/npm.libsonnet')(assize, packages) +
+         (import '../rust/published.libsonnet')(assize, packages) + {
+    rules:: 4,
     targets+:: { [target]: {} for target in packages.linux.targets },
     compilerFor(plan, args)::
       local isNative = std.member(packages.linux.targets, plan.target);

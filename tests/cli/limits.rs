@@ -14,6 +14,7 @@ const CONSTANTS: &str = "
     node/local/src/tree BYTES_MAX
     node/local/src/tree FILES_MAX
     node/eval/src/omitted LIST_BYTES_MAX
+    node/src/crates TABLE_BYTES_MAX
     node/sandbox/src/module MODULE_BYTES_MAX
     node/sandbox/src/spawn TEXT_BYTES_MAX
     node/access/src/lib VALUE_BYTES_MAX

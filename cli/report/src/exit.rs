@@ -1,5 +1,6 @@
 //! Turns errors into messages with causes, a hint and an exit code.
 
+mod crates;
 mod cures;
 mod execution;
 mod exports;
@@ -16,6 +17,8 @@ use crate::{
     output::{self, Style},
 };
 
+#[doc(hidden)]
+pub use self::crates::suggest_native_crates;
 pub(crate) use self::execution::in_plain_words;
 pub(crate) use self::group::remedy;
 pub use self::{

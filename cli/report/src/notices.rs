@@ -241,6 +241,21 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::ReportUndelivered => warning(
             "no node of the group has fetched this member's signed results, so users may need the full graph; keep a node running with `assize node start`, or run `assize group build` again",
         ),
+        Notice::ChoseCrate { name, version, newer: None, .. } => {
+            note(format!("`{name}` is version {version}"))
+        }
+        Notice::ChoseCrate { name, version, newer: Some(newer), rust } => note(format!(
+            "`{name}` is version {version}, because the newest, {newer}, does not support Rust {rust}"
+        )),
+        Notice::CrateWithoutVotes { name, has_group: false } => {
+            warning(format!("no vote covers `{name}`, because you have no group that lists it"))
+        }
+        Notice::CrateWithoutVotes { name, has_group: true } => {
+            warning(format!("no vote covers `{name}`, because your group's set does not list it"))
+        }
+        Notice::CratesNeedNewMembers => {
+            note("members with Assize 0.6.0 or earlier cannot build crates; ask them to upgrade")
+        }
         Notice::UselessDelay => {
             warning("the delay has no effect, because no new package set is waiting")
         }

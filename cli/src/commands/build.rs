@@ -27,6 +27,7 @@ use crate::{
     build_output::{self, OutputArgs},
     build_shell,
     context::Context,
+    targets::Targets,
 };
 
 /// Build packages and print the hashes of their outputs
@@ -88,14 +89,16 @@ impl Build {
         let everything = [String::new()];
         let attributes =
             if self.attributes.is_empty() { &everything[..] } else { &self.attributes };
-        context.call().refresh_for(&self.project.get(), Depth::Votes)?;
+        let targets = Targets::new(&context.call(), self.project.get(), attributes)?;
+        targets.refresh(&context.call(), Depth::Votes)?;
+        targets.crates.iter().try_for_each(|name| context.call().choose_crate(name))?;
 
         if let Some(moment) = &self.shell {
             return self.open_shell(context, attributes, moment);
         }
         let mode = if self.all { Mode::All } else { Mode::Build };
         let (origin, evaluation) =
-            context.call().evaluate_names(&self.project.get(), attributes, mode)?;
+            context.call().evaluate_names(&targets.project, attributes, mode)?;
         if self.editor {
             return self.write_editor_files(context, &evaluation);
         }
@@ -112,7 +115,7 @@ impl Build {
             return Ok(ExitCode::SUCCESS);
         }
         let outputs = self.build(context, &store, &origin, &evaluation)?;
-        self.to.deliver(context, &store, &outputs)?;
+        self.to.deliver(context, &store, &targets, &outputs)?;
         Ok(ExitCode::SUCCESS)
     }
 

@@ -31,6 +31,7 @@ use crate::{
     args::{CommitArgs, ProjectArgs},
     build_output::OutputArgs,
     context::Context,
+    targets::Targets,
 };
 
 const OUTSIDER_WAITS: &str = "waiting for more votes; members build on their own schedule, because only a member can request a build";
@@ -49,7 +50,7 @@ const MEMBER_WAITS: &str =
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize fetch lua", "assize fetch lua --wait 600"))]
 pub(crate) struct Fetch {
-    /// Attributes of the project, or actions (`act:…`)
+    /// Attributes of the project, crates (`crate:NAME:x86_64-linux`), or actions (`act:…`)
     #[arg(value_name = "ATTR|act:…")]
     targets: Vec<String>,
 
@@ -90,8 +91,10 @@ impl Fetch {
         }
 
         let store = context.machine.store()?;
-        let call = context.call().with_binding_policy(self.policy.is_some());
-        let plan = self.plan(context, &call, &store, &attributes, &actions)?;
+        let call =
+            context.call().with_binding_policy(self.policy.is_some()).with_listed_crates_only();
+        let targets = Targets::new(&call, self.project.get(), &self.targets)?;
+        let plan = self.plan(context, &call, &store, &targets, &attributes, &actions)?;
 
         let group = context.machine.group()?;
         let is_alone = group.is_none() && context.machine.roster().read()?.is_empty();
@@ -113,7 +116,7 @@ impl Fetch {
         if !self.dry_run {
             let meter = Meter::new("downloading", bytes, context.quiet, context.json);
             call.fetch(&store, &plan, move |done| meter.set(done))?;
-            self.to.deliver(context, &store, outputs)?;
+            self.to.deliver(context, &store, &targets, outputs)?;
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -124,13 +127,14 @@ impl Fetch {
         context: &Context,
         call: &Call,
         store: &Arc<Store>,
+        targets: &Targets,
         attributes: &[String],
         actions: &[String],
     ) -> Result<FetchPlan, CliError> {
-        let project = self.project.get();
+        let project = targets.project.clone();
         let policy = self.policy.as_deref().map(read_policy).transpose()?;
         let needs_graph = policy.is_some() || self.dry_run || !actions.is_empty();
-        call.refresh_for(&project, if needs_graph { Depth::Votes } else { Depth::Reports })?;
+        targets.refresh(call, if needs_graph { Depth::Votes } else { Depth::Reports })?;
 
         let wait = Duration::from_secs(self.wait.unwrap_or(0).into());
         let begun = Instant::now();

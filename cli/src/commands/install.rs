@@ -33,7 +33,7 @@ use crate::{
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize install numbers.numbers", "assize install -f . lua"))]
 pub(crate) struct Install {
-    /// Packages, signed releases such as `alice/tally`, their links, or release files;
+    /// Packages, crates such as `crate:hexyl`, signed releases such as `alice/tally`, their links, or release files;
     /// `GROUP:NAME` takes a package from a further group; `assize search` lists packages
     #[arg(value_name = "ATTR", required = true)]
     attributes: Vec<String>,

@@ -157,6 +157,7 @@ impl Run {
         } else {
             call.refresh_for_program(&self.project.get())?;
             let project = call.project_for_program(&self.project.get(), &self.attribute)?;
+            call.choose_program(&project, &self.attribute)?;
             let origin = call.resolve(&project, Some(&self.attribute), Mode::Build)?;
             let options = self.building.options();
             if let Some(downloaded) =

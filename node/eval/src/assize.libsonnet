@@ -637,7 +637,7 @@ local rust = {
   local roots(at, args, tests=false) =
     assert get(args, 'target', null) == null || std.member(std.objectFields(this.targets), args.target) :
            'rust: there is no compiler for the target `%s`; choose one of %s' % [args.target, std.join(', ', std.objectFields(this.targets))];
-    local request = only(args, options + ['modules', 'rustflags']) { tests: tests, rules: this.rules, version: this.version };
+    local request = only(args, options + ['modules', 'published', 'rustflags']) { tests: tests, rules: this.rules, version: this.version };
     local planned = native.cargo(args.src, request, function(it, vendored) fetched(at, args, it, vendored), this.rustc);
     local compiler = this.compilerFor(planned.plan, args);
     local packages = planned.plan.packages;

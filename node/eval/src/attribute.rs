@@ -1,7 +1,9 @@
 //! Attribute paths such as `a.b.c`. A name that contains a dot, a quote or a space is quoted: `a."x
-//! y".b`.
+//! y".b`. The name of a crate, such as `crate:a@1.0.0`, needs no quotes if it stands alone.
 
 use std::fmt;
+
+use cargo_plan::published::CrateName;
 
 use super::error::Fault;
 
@@ -12,6 +14,10 @@ pub(super) struct Path(pub(super) Vec<String>);
 
 impl Path {
     pub(super) fn parse(text: &str) -> Result<Self, Fault> {
+        if text.parse::<CrateName>().is_ok() {
+            return Ok(Self(vec![text.into()]));
+        }
+
         let wrong =
             |why: &str| Fault::Attribute { attribute: text.to_owned(), why: why.to_owned() };
         let mut names = Vec::new();
@@ -70,6 +76,12 @@ fn unquote(text: &str) -> Option<(String, &str)> {
 
 impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let [name] = &self.0[..]
+            && name.parse::<CrateName>().is_ok()
+        {
+            return f.write_str(name);
+        }
+
         for (n, name) in self.0.iter().enumerate() {
             if n > 0 {
                 f.write_str(".")?;
@@ -104,6 +116,8 @@ mod tests {
         assert_parses("a.b-1.c_+", &["a", "b-1", "c_+"]);
         assert_parses("a.\"x y\".b", &["a", "x y", "b"]);
         assert_parses(r#""a.b"."\"\\""#, &["a.b", "\"\\"]);
+        assert_parses("crate:a@1.0.0:x86_64-linux", &["crate:a@1.0.0:x86_64-linux"]);
+        assert_parses("crate:a.version", &["crate:a", "version"]);
         for bad in ["", ".", "a.", ".a", "a..b", "\"a", "\"a\"b", "a\"b", "\"\"", "\"\\"] {
             assert!(matches!(Path::parse(bad), Err(Fault::Attribute { .. })), "{bad}");
         }

@@ -23,7 +23,7 @@ use super::{Config, Template, client::Client, error::FetchError, partial::disk_e
 pub(super) const NAME: &str = "cargo";
 
 /// Without this, cargo refuses to use a mirror that replaces the default registry.
-const REGISTRY: &str = "--registry=crates-io";
+pub(super) const REGISTRY: &str = "--registry=crates-io";
 
 /// Returns the copies of a crate in cargo's cache: at most one for each registry that has been
 /// used.
@@ -102,14 +102,18 @@ pub(super) fn client<'a>(
         name: NAME,
         programs: &[&[NAME]],
         dir: scratch,
-        env: &[("CARGO_TERM_COLOR", "never"), ("CARGO_TERM_PROGRESS_WHEN", "never")],
+        env: &[
+            ("CARGO_TERM_COLOR", "never"),
+            ("CARGO_TERM_PROGRESS_WHEN", "never"),
+            ("CARGO_TERM_QUIET", "false"),
+        ],
         location,
         timeout: config.client_timeout,
     })
 }
 
 /// Downloads a possibly yanked crate by listing it as a dependency and in a lock file.
-fn download_yanked(
+pub(super) fn download_yanked(
     client: &Client,
     name: &str,
     version: &str,
@@ -144,7 +148,7 @@ fn registry_source(metadata: &str) -> Option<String> {
     plain.then(|| source.to_owned())
 }
 
-fn write(dir: &Path, name: &str, text: &str) -> Result<(), FetchError> {
+pub(super) fn write(dir: &Path, name: &str, text: &str) -> Result<(), FetchError> {
     let path = dir.join(name);
     fs::write(&path, text).map_err(disk_error(&path))
 }

@@ -52,13 +52,26 @@ pub(super) struct Client<'a> {
 impl Client<'_> {
     /// Runs the package manager, and returns its stdout if it succeeds.
     pub(super) fn run(&self, args: &[&str], cancel: &AtomicBool) -> Result<String, FetchError> {
+        self.run_for_both(args, cancel).map(|[stdout, _]| stdout)
+    }
+
+    /// Like [`Client::run`], but returns its stderr.
+    pub(super) fn messages(
+        &self,
+        args: &[&str],
+        cancel: &AtomicBool,
+    ) -> Result<String, FetchError> {
+        self.run_for_both(args, cancel).map(|[_, stderr]| stderr)
+    }
+
+    fn run_for_both(&self, args: &[&str], cancel: &AtomicBool) -> Result<[String; 2], FetchError> {
         let mut child = self.spawn(args, || Ok(Stdio::null()))?;
         let outputs = [drain(child.stdout.take()), drain(child.stderr.take())];
         let ended = self.wait(&mut child, cancel);
         let [stdout, stderr] =
             outputs.map(|output| output.recv_timeout(DRAIN_TIMEOUT).unwrap_or_default());
         self.check(ended?, if stderr.trim().is_empty() { &stdout } else { &stderr })?;
-        Ok(stdout)
+        Ok([stdout, stderr])
     }
 
     /// Like [`Client::run`], with an input. Returns `None` if the output exceeds `limit` bytes.

@@ -38,6 +38,8 @@ pub mod cargo;
 mod client;
 mod config;
 #[doc(hidden)]
+pub mod crate_versions;
+#[doc(hidden)]
 pub mod debian;
 #[doc(hidden)]
 pub mod debian_version;

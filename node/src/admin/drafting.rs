@@ -1,5 +1,6 @@
 //! Drafts the versions of a group. `sets.rs` chooses their package sets.
 
+mod crates;
 mod mirror_access;
 mod policy;
 mod sets;
@@ -77,6 +78,10 @@ pub struct Additions {
     /// Further mirrors that are the web servers of nodes. Those of a private group demand its
     /// secret.
     pub served: Vec<Address>,
+    /// Further packages that the members build.
+    pub built: Vec<String>,
+    /// `true` to move the crates that are listed without a version to their newest ones.
+    pub updates_crates: bool,
 }
 
 /// Lets pushes write the new set of a draft, so that further admins can review it before they
@@ -154,7 +159,7 @@ impl Admin {
 
         let has_results =
             additions.has_results.unwrap_or(current.is_some_and(Document::has_results));
-        self.change_packages(&mut terms, changes, &withdrawn, has_results)?;
+        self.change_packages(&mut terms, changes, additions, &withdrawn, has_results)?;
         if additions.is_delay_new {
             change_delay(machine, &mut terms, changes.delay);
         }
@@ -162,9 +167,11 @@ impl Admin {
         terms.roster = serde_json::from_str(&members.to_json()).map_err(GroupError::Json)?;
 
         let document = seal(machine, &terms, current, additions)?;
-        if changes.packages.is_some() || current.is_none() {
+        let nar = document.packages(u64::MAX).nar;
+        let is_new_set =
+            current.is_none_or(|current| current.terms().packages.iter().all(|set| set.nar != nar));
+        if changes.packages.is_some() || is_new_set && withdrawn.is_empty() {
             let store = machine.store()?;
-            let nar = document.packages(u64::MAX).nar;
             store.pin("group/draft", &[nar].into())?;
             store.share(None, [&nar]).map_err(LookupError::from)?;
         }

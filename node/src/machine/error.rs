@@ -1,5 +1,6 @@
 //! The errors of a machine. Exit codes and hints are left to the front end.
 
+pub mod crates;
 pub(crate) mod exports;
 pub mod extra;
 
@@ -344,5 +345,11 @@ pub enum MemberError {
 impl From<ExtraError> for Error {
     fn from(error: ExtraError) -> Self {
         Self::Io(io::Error::other(error))
+    }
+}
+
+impl From<crates::CrateError> for Error {
+    fn from(error: crates::CrateError) -> Self {
+        ExtraError::Crate(error.into()).into()
     }
 }

@@ -16,7 +16,8 @@ use trust::verdict::Verdict;
 
 use super::Error;
 use crate::{
-    install_records::Fault, lag::Lag, realise::RealiseError, set_updates::SetUpdate, setup::Setup,
+    crates::CrateName, install_records::Fault, lag::Lag, realise::RealiseError,
+    set_updates::SetUpdate, setup::Setup,
 };
 
 /// Something that the user should know, and that does not make an operation fail. All texts may
@@ -54,6 +55,19 @@ pub enum Notice<'n> {
         file: &'n Path,
         reason: Omission,
     },
+    /// `newer` is the registry's newest version, if that needs a later compiler than `rust`.
+    ChoseCrate {
+        name: &'n CrateName,
+        version: &'n str,
+        newer: Option<&'n str>,
+        rust: &'n str,
+    },
+    CrateWithoutVotes {
+        name: &'n CrateName,
+        has_group: bool,
+    },
+    /// The group's set lists crates for the first time.
+    CratesNeedNewMembers,
     LockedCrates,
     CratesNotLocked(&'n Error),
     /// An update does not consult Debian's security archive, because it has no mirror.

@@ -1,6 +1,8 @@
 //! Finds projects and their package sets, and evaluates them.
 
 mod cargo_settings;
+mod crate_names;
+mod crate_versions;
 pub(crate) mod evaluation;
 mod git_commits;
 mod held_set;
@@ -13,3 +15,5 @@ mod set_directories;
 pub mod setup;
 mod uncommitted;
 pub(crate) mod updating;
+
+pub(crate) use self::crate_versions::Chooser;

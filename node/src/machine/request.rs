@@ -25,6 +25,8 @@ pub(crate) struct Request {
     pub(crate) is_for_others: bool,
     /// `true` if the call will download each package that it looks up.
     pub(crate) is_installing: bool,
+    /// `true` if a version of a crate that this machine has chosen does not count.
+    pub(crate) needs_listed_crates: bool,
     /// A further voter and mirror, for one package.
     pub(crate) author: Option<AuthorLink>,
     pub(crate) authorship: Authorship,

@@ -31,6 +31,7 @@ mod caches;
 mod clones;
 pub(crate) mod club;
 mod commits;
+mod crates;
 mod crowds;
 mod duties;
 mod evaluation;

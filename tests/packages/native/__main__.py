@@ -10,6 +10,7 @@ import re
 import sys
 import unittest
 
+from crates import OwnCrates, RealCrates  # noqa: F401
 from people import KEPT, PROCESSORS, ROOT, Person, WithPeople, release_address, start
 
 sys.path.append(str(ROOT / "tests/network/lab"))

@@ -34,7 +34,20 @@ const SIGNS_OF_NATIVE_TESTS: [&str; 3] = [
     "try_run() invoked in cross-compiling mode",
 ];
 
+pub(super) const NEWER_RUST: &str = "the code needs a newer or a nightly Rust";
+
 pub(super) fn cure(tail: &str) -> Option<String> {
+    if tail.contains("E0658") {
+        return Some(format!(
+            "{NEWER_RUST}; name an older version of the crate, as `crate:NAME@VERSION` or with `cargo update NAME --precise VERSION`"
+        ));
+    }
+    if tail.contains("LLVM ERROR: out of memory") {
+        return Some(
+            "the compiler and the linker have only 4 GiB; if a link has failed, set `lto = false` in Cargo's profile, or leave out `-flto`"
+                .into(),
+        );
+    }
     if SIGNS_OF_NATIVE_TESTS.iter().any(|symptom| tail.contains(symptom)) {
         return Some(
             "builds cannot run native programs or components, so this test has no result; give its answer in `configureFlags`"
@@ -210,6 +223,19 @@ mod tests {
     fn check_and_error_of_autoconf_get_one_cure() {
         let hint = cure("checking for gmp.h... no\nconfigure: error: gmp is required").unwrap();
         assert_eq!(hint.matches("packages.libgmp").count(), 1, "{hint}");
+    }
+
+    #[test]
+    fn limits_of_rust_name_their_remedy() {
+        for (tail, remedy) in [
+            (
+                "For more information about this error, try `rustc --explain E0658`.",
+                "older version",
+            ),
+            ("LLVM ERROR: out of memory\nAllocation failed", "`lto = false`"),
+        ] {
+            assert!(cure(tail).unwrap().contains(remedy), "{tail}");
+        }
     }
 
     #[test]

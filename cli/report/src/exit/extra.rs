@@ -70,6 +70,7 @@ impl From<&ExtraError> for CliError {
             ExtraError::LeavesWhileServing => with(Code::Failed).hint("run `assize node stop` first"),
             ExtraError::NoBill(_) | ExtraError::InactiveTools => with(Code::Failed),
             ExtraError::NothingInstalled => with(Code::NotFound).hint("name a package or a signed release, or a project with `-f PATH`"),
+            ExtraError::Crate(error) => (&**error).into(),
             ExtraError::Export(error) => error.into(),
             ExtraError::Advisories(cause) => Self::from_error(Code::Failed, error).hint(cause.hint()),
             ExtraError::NoProducer(_) => with(Code::NotFound).hint("run `assize fetch NAME` if the file is from a package, or `assize verify FILE SOURCE` to get the outputs of its source"),

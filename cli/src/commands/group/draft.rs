@@ -87,6 +87,14 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "ATTR", num_args = 1..)]
     pub(super) only: Vec<String>,
 
+    /// Let the members build these packages too, such as `crate:just:x86_64-linux`
+    #[arg(long, value_name = "ATTR", num_args = 1..)]
+    add: Vec<String>,
+
+    /// Move the crates that are listed without a version to their newest ones
+    #[arg(long)]
+    update_crates: bool,
+
     /// Time until users take a changed set, in which the members build it [default: 3d]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     delay: Option<Duration>,
@@ -231,6 +239,8 @@ impl Draft {
             is_delay_new: delay.is_some(),
             has_results: has_results(self.format, is_new),
             served,
+            built: self.add,
+            updates_crates: self.update_crates,
         };
         Ok(Admin::open(&context.call())?.draft(&changes, &additions)?)
     }

@@ -9,10 +9,11 @@ use store::Assembly;
 use tracing::debug;
 use trust::group::{GroupError, PackageSet, Terms};
 
-use super::{Changes, own_version};
+use super::{Additions, Changes, own_version};
 use crate::member::cataloguing;
 use crate::{
     admin::Admin,
+    crates::{CrateName, Table},
     machine::{Allowed, PackageOrigin, Project, Result, release::publishing::add_tree},
     release::{self, PROJECT},
 };
@@ -27,10 +28,11 @@ impl Admin {
         &self,
         terms: &mut Terms,
         changes: &Changes,
+        additions: &Additions,
         withdrawn: &[NarHash],
         has_results: bool,
     ) -> Result<()> {
-        self.replace_sets(terms, changes)?;
+        self.replace_sets(terms, changes, additions)?;
         self.drop_withdrawn(terms, withdrawn, changes.packages.is_some())?;
 
         for set in &mut terms.packages {
@@ -48,13 +50,20 @@ impl Admin {
 
     /// Chooses the sets. A new one lists its attributes, which the caller turns into a catalogue if
     /// the format has those.
-    fn replace_sets(&self, terms: &mut Terms, changes: &Changes) -> Result<()> {
+    fn replace_sets(
+        &self,
+        terms: &mut Terms,
+        changes: &Changes,
+        additions: &Additions,
+    ) -> Result<()> {
         let now = attest::now();
         let used = self.current.as_ref().map(|current| current.packages(now).clone());
         terms.packages.retain(|set| Some(set) == used.as_ref() || set.from > now);
 
-        let tree = match (&changes.packages, terms.packages.last()) {
-            (None, Some(_)) if changes.only.is_empty() => return Ok(()),
+        let keeps_selection =
+            changes.only.is_empty() && additions.built.is_empty() && !additions.updates_crates;
+        let base = match (&changes.packages, terms.packages.last()) {
+            (None, Some(_)) if keeps_selection => return Ok(()),
             (None, Some(newest)) => self.call.tree_from_peers(newest.archive())?,
             (project, _) => {
                 terms.assize = own_version();
@@ -62,21 +71,37 @@ impl Admin {
             }
         };
 
+        let old_crates = self.listed_crates(terms.packages.last(), changes)?;
+        let crates = self.choose_crates(&base, &old_crates, changes, additions)?;
+        let tree = crates.put_into(self.call.machine.cache(), &base)?;
+        if tree.archive != base.archive {
+            terms.assize = own_version();
+            add_tree(&*self.call.machine.store()?, &tree)?;
+        }
+
         let known = terms.packages.iter().find(|set| set.archive() == tree.archive);
         let first_use =
             if used.is_some() { now.saturating_add(changes.delay.as_secs()) } else { now };
         let from = known.map_or(first_use, |set| set.from);
 
-        let attributes = match (&changes.only[..], terms.packages.last()) {
-            ([], Some(last)) => self.kept_attributes(last, &tree)?,
+        let only = without_crates(&changes.only);
+        let mut attributes = match (&only[..], terms.packages.last()) {
+            ([], _) if !changes.only.is_empty() => Vec::new(),
+            ([], Some(last)) => self.kept_attributes(last, &old_crates, &tree)?,
             ([all], _) if all == "." => self.attributes(&tree, &[])?,
             // A set may have a package with that name.
-            ([none], _) if none == "none" => match self.attributes(&tree, &changes.only) {
+            ([none], _) if none == "none" => match self.attributes(&tree, &only) {
                 Err(error) if error.is_missing() => Vec::new(),
                 found => found?,
             },
             (only, _) => self.attributes(&tree, only)?,
         };
+        for added in without_crates(&additions.built) {
+            if !attributes.contains(&added) {
+                attributes.extend(self.attributes(&tree, &[added])?);
+            }
+        }
+        attributes.extend(crates.attributes());
 
         let new = PackageSet { nar: tree.archive.nar, size: tree.archive.size, from, attributes };
         terms.packages = match used {
@@ -87,14 +112,21 @@ impl Admin {
     }
 
     /// Returns the packages of `new` that the members have built so far, or all if they built all.
-    fn kept_attributes(&self, last: &PackageSet, new: &Tree) -> Result<Vec<String>> {
+    /// The `crates` of the last set are not among them.
+    fn kept_attributes(
+        &self,
+        last: &PackageSet,
+        crates: &Table,
+        new: &Tree,
+    ) -> Result<Vec<String>> {
         let last = match self.call.with_list(last) {
-            Ok(listed) => listed,
+            Ok(listed) => PackageSet { attributes: without_crates(&listed.attributes), ..listed },
             // If the catalogue is lost, the document still has the number of its packages. The same
             // number in the new set suggests that the members have built all.
             Err(error) => {
                 let all = self.attributes(new, &[])?;
-                return if all.len() == last.count() { Ok(all) } else { Err(error) };
+                let count = all.len() + crates.attributes().len();
+                return if count == last.count() { Ok(all) } else { Err(error) };
             }
         };
 
@@ -188,4 +220,8 @@ impl Admin {
             &mut release::request(tree, attribute, mode)?,
         )
     }
+}
+
+fn without_crates(names: &[String]) -> Vec<String> {
+    names.iter().filter(|name| !CrateName::is_meant(name)).cloned().collect()
 }

@@ -5,6 +5,7 @@
 //! record, so the store notes the new hash beforehand, and accepts either.
 
 use std::{
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File},
     io,
     path::{Path, PathBuf},
@@ -16,6 +17,7 @@ use local::{
     written::{EXPECTED, Written, hash},
 };
 use platform::files::rename;
+use protocol::plain::escape_line;
 use store::Store;
 
 use crate::machine::RequestedOutput;
@@ -26,8 +28,19 @@ pub enum DeliveryError {
     Foreign(PathBuf),
     #[error("`{0}` already exists, and has changed since it was written")]
     Changed(PathBuf),
+    #[error("`{first}` and `{second}` both have a program `{}`", escape_line(.program))]
+    SameProgram { program: String, first: String, second: String },
     #[error("cannot write `{0}`")]
     Io(PathBuf, #[source] io::Error),
+}
+
+/// The arrangement of several outputs in one directory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Layout {
+    Subdirectories,
+    /// The files in the `bin` of each output go into a single `bin`.
+    Programs,
 }
 
 /// The files with the hashes of what belongs at a path.
@@ -80,15 +93,24 @@ pub fn check(home: &Path, to: &Path) -> Result<(), DeliveryError> {
     record.find(to).map(drop)
 }
 
-/// Unpacks a single output to `to`, and several into a subdirectory each.
-pub fn deliver(store: &Store, outputs: &[RequestedOutput], to: &Path) -> Result<(), DeliveryError> {
+/// Unpacks a single output to `to`, and several as `layout` says.
+pub fn deliver(
+    store: &Store,
+    outputs: &[RequestedOutput],
+    layout: Layout,
+    to: &Path,
+) -> Result<(), DeliveryError> {
     let to = to.components().as_path();
     let failed = |error| DeliveryError::Io(to.into(), error);
     to.parent().map_or(Ok(()), fs::create_dir_all).map_err(failed)?;
     let record = Record::new(store.home(), to).map_err(failed)?;
     let staging = Staging::beside(to).map_err(failed)?;
     let new = staging.content();
-    let written = unpack(store, outputs, &new).and_then(|()| hash(&new)).map_err(failed)?;
+    match layout {
+        Layout::Subdirectories => unpack(store, outputs, &new).map_err(failed)?,
+        Layout::Programs => unpack_programs(store, outputs, &new).map_err(failed)??,
+    }
+    let written = hash(&new).map_err(failed)?;
     let _turn = take_turn(store.home()).map_err(failed)?;
     // The path may have changed during the build.
     if record.find(to)? == Some(&record.expected) {
@@ -100,16 +122,53 @@ pub fn deliver(store: &Store, outputs: &[RequestedOutput], to: &Path) -> Result<
         .map_err(failed)
 }
 
+fn unpack_one(store: &Store, output: &RequestedOutput, to: &Path) -> io::Result<()> {
+    let archive = store.open_nar(&output.nar).map_err(io::Error::other)?;
+    archive.unpack(to).map(drop).map_err(io::Error::other)
+}
+
 fn unpack(store: &Store, outputs: &[RequestedOutput], to: &Path) -> io::Result<()> {
-    let unpack_one = |output: &RequestedOutput, to: &Path| {
-        store.open_nar(&output.nar).map_err(io::Error::other)?.unpack(to).map_err(io::Error::other)
-    };
     if let [only] = outputs {
-        return unpack_one(only, to).map(drop);
+        return unpack_one(store, only, to);
     }
     fs::create_dir(to)?;
     outputs.iter().try_for_each(|output| {
         let name = format!("{}.{}", output.attribute, output.output).replace('/', "%2F");
-        unpack_one(output, &to.join(name)).map(drop)
+        unpack_one(store, output, &to.join(name))
     })
+}
+
+/// The inner error says that two outputs have a program with the same name.
+fn unpack_programs(
+    store: &Store,
+    outputs: &[RequestedOutput],
+    to: &Path,
+) -> io::Result<Result<(), DeliveryError>> {
+    let (bin, part) = (to.join("bin"), to.join("part"));
+    fs::create_dir_all(&bin)?;
+
+    let mut owners = BTreeMap::new();
+    // A crate may be named both with its version and without.
+    let mut seen = BTreeSet::new();
+    for output in outputs.iter().filter(|output| seen.insert(output.nar)) {
+        unpack_one(store, output, &part)?;
+        // A symlink would make this move the user's own files.
+        let programs = part.join("bin");
+        if !part.symlink_metadata()?.is_dir() || !programs.symlink_metadata()?.is_dir() {
+            return Err(io::Error::other(format!("`{}` has no directory `bin`", output.attribute)));
+        }
+
+        for entry in fs::read_dir(programs)? {
+            let entry = entry?;
+            let program = entry.file_name().to_string_lossy().into_owned();
+            // On some file systems, names that differ only in case are one file.
+            if let Some(first) = owners.insert(program.to_lowercase(), output.attribute.clone()) {
+                let second = output.attribute.clone();
+                return Ok(Err(DeliveryError::SameProgram { program, first, second }));
+            }
+            rename(entry.path(), bin.join(entry.file_name()))?;
+        }
+        fs::remove_dir_all(&part)?;
+    }
+    Ok(Ok(()))
 }

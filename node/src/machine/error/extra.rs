@@ -140,6 +140,8 @@ pub enum ExtraError {
     #[error("the project's pinned tools are unknown until you run `assize use`")]
     InactiveTools,
     #[error(transparent)]
+    Crate(Box<super::crates::CrateError>),
+    #[error(transparent)]
     Export(super::exports::ExportError),
     #[error(transparent)]
     Advisories(#[from] bom::osv::DataError),
@@ -182,6 +184,9 @@ impl ExtraError {
     }
 
     pub(crate) fn is_missing(&self) -> bool {
-        matches!(self, Self::NoPackage { .. } | Self::NoProject)
+        match self {
+            Self::Crate(error) => error.is_missing(),
+            _ => matches!(self, Self::NoPackage { .. } | Self::NoProject),
+        }
     }
 }

@@ -6,6 +6,7 @@ use protocol::name::Name;
 use run::profile::{Installed, Programs};
 
 use super::candidates::Candidate;
+use crate::crates::CrateName;
 use crate::machine::{AuthorLink, InstallError, Result};
 
 /// The facts that decide whether a new command may shadow another one on the `PATH`.
@@ -23,6 +24,8 @@ enum Origin {
     BuiltinSet,
     GroupSet,
     Project,
+    /// A crate, whose author has chosen the names of its programs.
+    Crate,
     /// A signed release whose name the user has typed, as in `alice/tally`.
     NamedRelease,
     /// A signed release in a file, whose name need not be the name of the file.
@@ -32,7 +35,9 @@ enum Origin {
 fn may_shadow(situation: &Situation) -> bool {
     match situation.origin {
         Origin::BuiltinSet | Origin::NamedRelease => true,
-        Origin::GroupSet | Origin::Project => situation.is_chosen || situation.matches_attribute,
+        Origin::GroupSet | Origin::Project | Origin::Crate => {
+            situation.is_chosen || situation.matches_attribute
+        }
         Origin::ReleaseFile => situation.is_chosen,
     }
 }
@@ -54,10 +59,14 @@ pub(super) fn choose(
     }
 
     let attribute = &candidate.from.attribute;
+    let last_part = match attribute.parse::<CrateName>() {
+        Ok(published) => published.name,
+        Err(_) => attribute.rsplit('.').next().unwrap_or_default().into(),
+    };
     let situation = Situation {
         origin: origin(candidate, has_group),
         is_chosen: chosen.is_some(),
-        matches_attribute: attribute.rsplit('.').next() == Some(name.as_str()),
+        matches_attribute: last_part == name.as_str(),
     };
     if !may_shadow(&situation)
         && let Some(command) = find_command(name.as_str())
@@ -72,6 +81,7 @@ fn origin(candidate: &Candidate, has_group: bool) -> Origin {
         (Some(_), Some(_)) => Origin::ReleaseFile,
         (Some(_), None) => Origin::NamedRelease,
         (None, Some(_)) => Origin::Project,
+        (None, None) if CrateName::is_meant(&candidate.from.attribute) => Origin::Crate,
         (None, None) if has_group => Origin::GroupSet,
         (None, None) => Origin::BuiltinSet,
     }
@@ -87,7 +97,12 @@ fn is_same_package(candidate: &Candidate, old: &Installed) -> bool {
     if let Some(found) = &candidate.release {
         return old.from.attribute.split('@').next() == Some(&found.name());
     }
-    old.from.file == candidate.from.file && old.from.attribute == candidate.from.attribute
+    let unversioned = |attribute: &str| match attribute.parse::<CrateName>() {
+        Ok(published) => published.with_version(None).to_string(),
+        Err(_) => attribute.into(),
+    };
+    old.from.file == candidate.from.file
+        && unversioned(&old.from.attribute) == unversioned(&candidate.from.attribute)
 }
 
 #[cfg(test)]
@@ -103,6 +118,8 @@ mod tests {
             (Origin::GroupSet, true, true),
             (Origin::Project, false, false),
             (Origin::Project, true, true),
+            (Origin::Crate, false, false),
+            (Origin::Crate, true, true),
             // The attribute comes from inside the file, so the user has not typed it.
             (Origin::ReleaseFile, true, false),
         ] {

@@ -21,9 +21,10 @@ pub(crate) use self::lookup::started_in_any_group;
 pub use self::lookup::{active, pinned, started_by};
 use super::failures::Failures;
 use crate::{
+    crates::CrateName,
     machine::{
-        BuildOptions, Call, InstallPlan, Machine, Result,
-        error::extra::ExtraError,
+        BuildOptions, Call, InstallPlan, Machine, Project, Result,
+        error::{crates::CrateError, extra::ExtraError},
         group::choosing::{Group, Qualified},
         install::{
             consent::{Consent, Route, access_question, approvals},
@@ -93,6 +94,8 @@ type TypedGroups = BTreeMap<String, Group>;
 
 fn split_version(text: &str) -> (&str, Option<&str>) {
     match text.rsplit_once('@') {
+        // A set has an attribute for each version of a crate.
+        _ if CrateName::is_meant(text) => (text, None),
         // In a quoted attribute such as `"a@b"`, the `@` does not begin a version.
         Some((name, version)) if !name.is_empty() && !version.contains('"') => {
             (name, Some(version))
@@ -149,6 +152,10 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
     for text in &changes.add {
         if let Ok(PackageName::Release(_) | PackageName::Link(_)) = PackageName::parse(text, None) {
             return Err(ExtraError::PinnedRelease(text.clone()).into());
+        }
+        if let Some(name) = call.crate_name(&Project::builtin(), text)?.filter(CrateName::is_native)
+        {
+            return Err(CrateError::Native(name).into());
         }
     }
 

@@ -9,6 +9,7 @@ use platform::shell::find_command;
 use protocol::name::Name;
 use run::profile::{ProfileError, Programs, Selection};
 
+use crate::crates::CrateName;
 use crate::machine::{
     AuthorLink, Call, Event, InstallError, PackageOrigin, Project, Result,
     group::choosing::Qualified,
@@ -147,7 +148,13 @@ impl Call {
                 continue;
             };
 
-            match call.candidate(old.from.clone(), &package).and_then(|new| call.claim(new)) {
+            let renewed = if old.from.file.is_none() {
+                call.renew_crate(&old.from.attribute)
+            } else {
+                Ok(())
+            };
+            let candidate = renewed.and_then(|()| call.candidate(old.from.clone(), &package));
+            match candidate.and_then(|new| call.claim(new)) {
                 Ok(candidate) => {
                     candidates.insert(name, candidate);
                 }
@@ -179,6 +186,7 @@ impl Call {
         }
 
         let project = self.project_for_program(project, attribute)?;
+        self.choose_program(&project, attribute)?;
         let origin = self.resolve(&project, Some(attribute), Mode::Build)?;
         if self.accepted_by_results(&origin, attribute)?.is_some() {
             let is_trusted = project.file.is_none();
@@ -250,12 +258,14 @@ impl Call {
     fn requested_candidate(&self, request: &InstallRequest, attribute: &str) -> Result<Candidate> {
         let from = request.selection(attribute)?;
         let package = PackageName::parse(attribute, request.file.as_deref())?;
+        self.choose_program(&Project::from(&from), attribute)?;
 
         // If the set lacks the package, the user may have meant the project in the current
         // directory. A path such as `./tool` keeps its own error, whose hint names that project.
         let may_mean_project = request.file.is_none()
             && matches!(package, PackageName::Attribute(_))
             && !attribute.contains('/')
+            && !CrateName::is_meant(attribute)
             && Path::new(BUILD_FILE).exists();
         match self.candidate(from, &package) {
             Err(error) if may_mean_project && error.is_missing() => {

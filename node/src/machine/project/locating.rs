@@ -12,6 +12,7 @@ use run::profile::Selection;
 use trust::group::PackageSet;
 
 use crate::{
+    crates::CrateName,
     machine::{
         Call, Error, Event, Machine, ProjectError, Result,
         error::extra::ExtraError,
@@ -194,7 +195,7 @@ impl Call {
     ) -> Result<Request> {
         let attribute = selected(attribute).map(str::to_owned);
         let in_tree = |tree: &Path| {
-            Ok(Request { attribute: attribute.clone(), ..release::request_at(tree, "", mode)? })
+            Ok(release::request_at(tree, attribute.as_deref().unwrap_or_default(), mode)?)
         };
         let BuildFile { root, file } = match origin {
             PackageOrigin::Project(files)
@@ -227,7 +228,7 @@ impl Call {
     /// Returns the project for running `attribute`. Built-in programs remain available inside a
     /// project directory, and the project cannot shadow them without a warning.
     pub fn project_for_program(&self, project: &Project, attribute: &str) -> Result<Project> {
-        if project.is_named() {
+        if project.is_named() || CrateName::is_meant(attribute) {
             return Ok(project.clone());
         }
         self.refresh_for_released_caller()?;

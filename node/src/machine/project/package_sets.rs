@@ -5,10 +5,11 @@ use std::path::Path;
 use fetch::{FetchError, newest};
 use local::tree::{self, Tree};
 use protocol::{id::NarHash, location::Location, name::Name, output::Output};
+use store::Assembly;
 
 use crate::{
     machine::{Call, Error, Event, Machine, MemberError, Result, SetError},
-    release::Reference,
+    release::{PROJECT, Reference},
     sets::{Origin, Pin, archive},
 };
 
@@ -206,6 +207,15 @@ impl Machine {
         };
         std::iter::once_with(|| self.builtin_set())
             .chain(self.builtin.released.iter().rev().map(unpack))
+    }
+
+    /// Returns the built-in set with this version's library, in the form of a group's set.
+    pub(crate) fn builtin_source_tree(&self) -> Result<Tree> {
+        self.create_home()?;
+        let mut all = Assembly::default();
+        all.add(PROJECT, self.builtin.files.assembly()?)?;
+        eval::pin_library(&mut all)?;
+        Ok(Tree::assemble(self.cache(), &all)?)
     }
 
     pub(crate) fn builtin_set(&self) -> Result<Tree> {

@@ -3,6 +3,7 @@
 
 use eval::Mode;
 
+use crate::crates::CrateName;
 use crate::machine::{
     Call, PackageOrigin, Project, Result, origin::selected, package_name::PackageName,
 };
@@ -29,6 +30,34 @@ impl Call {
 
     /// Like [`Call::resolve`], for a name that is no release.
     pub(crate) fn resolve_attribute(
+        &self,
+        project: &Project,
+        name: Option<&str>,
+        mode: Mode,
+    ) -> Result<PackageOrigin> {
+        if let Some(text) = name
+            && let Some(name) = self.crate_name(project, text)?
+        {
+            return self.resolve_crate(name, mode);
+        }
+        self.resolve_in_project(project, name, mode)
+    }
+
+    fn resolve_crate(&self, name: CrateName, mode: Mode) -> Result<PackageOrigin> {
+        let project = Project::builtin();
+        self.refresh_for_released_project(&project)?;
+        self.machine.create_home()?;
+
+        let text = name.to_string();
+        match self.current_set()? {
+            Some(set) if self.may_be_built(&set, &text)? => {
+                self.resolve_in_project(&project, Some(&text), mode)
+            }
+            _ => self.unlisted_crate(name),
+        }
+    }
+
+    fn resolve_in_project(
         &self,
         project: &Project,
         name: Option<&str>,

@@ -6,6 +6,7 @@ use eval::{BUILD_FILE, Mode};
 use serde::de::IgnoredAny;
 use trust::group::PackageSet;
 
+use crate::crates::CrateName;
 use crate::machine::{
     Call, Error, Machine, PackageOrigin, Result,
     error::extra::{ExtraError, Instead},
@@ -18,6 +19,10 @@ impl Call {
         let origin = PackageOrigin::Group(set.clone());
         if self.is_offered(&origin, attribute)? != Some(false) {
             return Ok(());
+        }
+
+        if let Ok(name) = attribute.parse() {
+            return Err(self.explain_unlisted(name)?);
         }
 
         let instead = self.alternative(&origin, attribute).unwrap_or_else(|| {
@@ -37,6 +42,10 @@ impl Call {
         attribute: &str,
         error: Error,
     ) -> Error {
+        if let Ok(name) = attribute.parse() {
+            return self.explain_unlisted(name).unwrap_or(error);
+        }
+
         // The package exists, and lacks one of its own attributes.
         if without_version(attribute) == attribute && self.has_package(origin, attribute) {
             return error;
@@ -97,7 +106,10 @@ impl Call {
 
     /// Returns the field `version` of a package, unless only a build could reveal it.
     pub(crate) fn version(&self, origin: &PackageOrigin, attribute: &str) -> Option<String> {
-        let field = format!("{attribute}.version");
+        let field = match CrateName::is_meant(attribute) {
+            true => format!("{attribute:?}.version"),
+            false => format!("{attribute}.version"),
+        };
         let found = self.without_builds().evaluate_in(origin, Some(&field), Mode::Json).ok()?;
         serde_json::from_str(&found.json?).ok()
     }
