@@ -8,7 +8,7 @@ import re
 import sys
 import threading
 
-from people import ROOT, Quiet, WithPeople
+from people import ROOT, Quiet, WithPeople, start
 
 sys.path.append(str(ROOT / "tests/network/lab"))
 
@@ -76,6 +76,14 @@ class OwnCrates(WithPeople):
         self.addCleanup(self.alice.run, "remove one")
         self.alice.shell("assize install crate:pair --yes")
         self.assertEqual(self.alice.shell('"$ASSIZE_HOME/bin/two"'), "false")
+
+    def test_unlisted_crate_serves_each_system_and_a_shell_but_no_pin(self):
+        self.publish("greet", {"src/main.rs": 'fn main() { print!("{}", std::env::consts::ARCH) }'})
+
+        self.alice.shell("assize build crate:greet:aarch64-linux -o out")
+        self.assertEqual(self.alice.shell(start("aarch64", "out/bin/greet")), "aarch64")
+        self.assertEqual(self.alice.shell("assize shell --yes crate:greet -- greet"), "wasm32")
+        self.assertIn("no group that lists it", self.alice.shell("assize use --yes crate:greet", 4))
 
     def test_failure_says_what_to_try(self):
         self.publish("posix", {"src/main.rs": "fn main() { std::os::unix::process::parent_id(); }"})
