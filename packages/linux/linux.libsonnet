@@ -5,6 +5,17 @@ function(assize, packages)
   local numbered(prefix, handles) = { [prefix + i]: handles[i] for i in std.range(0, std.length(handles) - 1) };
   local paths(format, list) = std.mapWithIndex(function(i, item) format % [i, item], list);
 
+  // CMake takes half an hour to build, so a plan gets it only if a build script uses the crate `cmake`. AWS-LC is in most
+  // programs with TLS, and has that crate only for systems on which it cannot use `cc`.
+  local startsCmake(plan) =
+    local nameOf(unit) = plan.packages[unit.package].name;
+    std.any([
+      nameOf(plan.units[needed]) == 'cmake'
+      for unit in plan.units
+      if unit.kind == 'script' && nameOf(unit) != 'aws-lc-sys'
+      for needed in unit.needs
+    ]);
+
   {
     local linux = self,
 
@@ -46,6 +57,15 @@ function(assize, packages)
 
     // A step that runs `cc`. The compiler needs a shell to start its linker.
     link(args):: { run: '/in/shell/busybox.wasm', args: ['sh', '-c', 'exec /in/cc/bin/cc "$@"', 'cc'] + args },
+
+    allocator(target):: (import 'allocator.libsonnet')(assize, packages, target),
+
+    // The notices that must accompany a Rust program, for the libraries that this set adds to it.
+    licenses:: packages.sh.run({
+      name: 'linux-licenses',
+      inputs: { mimalloc: linux.allocator(linux.targets[0]).src, musl: packages.libc.musl },
+      script: 'cp /in/mimalloc/LICENSE /out/mimalloc && cp /in/musl/COPYRIGHT /out/musl',
+    }),
 
     // The changes to `packages.cc`, which apply if its `target` is native.
     cc:: {
@@ -116,8 +136,8 @@ function(assize, packages)
       programPath(name):: 'bin/' + name,
       executable:: ['bin/*'],
 
-      scriptInputs:: linux.commands(plan.target),
-      scriptSettings:: unix.words('PATH=/in/cc/bin:/bin TARGET_AR=ar TARGET_CC=cc TARGET_CXX=c++ TARGET_RANLIB=ranlib'),
+      scriptInputs:: linux.commands(plan.target) + if startsCmake(plan) then { cmake: assize.asTool(packages.frozen.cmake) } else {},
+      scriptSettings:: unix.words('PATH=/in/cc/bin:/in/cmake/bin:/bin TARGET_AR=ar TARGET_CC=cc TARGET_CXX=c++ TARGET_RANLIB=ranlib'),
 
       // The official rustc gives LLVM these settings.
       local generator = unix.words('-fPIE -ffunction-sections -fdata-sections -ffp-contract=off -mllvm=-trap-unreachable'),
@@ -127,10 +147,14 @@ function(assize, packages)
 
       local level = std.get({ s: '2', z: '2' }, plan.optLevel, plan.optLevel),
       link(flags, to):: linux.link(
-        ['/build/crate.o', '@/build/crate.link'] + ['-Wl,' + flag for flag in flags + ['--lto-O' + level, '-mllvm=-trap-unreachable']] +
+        ['/build/crate.o', '@/build/crate.link'] + (if rust.mimalloc then ['/in/allocator/libmimalloc.a'] else []) +
+        ['-Wl,' + flag for flag in flags + ['--lto-O' + level, '-mllvm=-trap-unreachable']] +
         // A build script may also name the `libraries` of an override.
         ['-L%s/lib' % std.split(flag, '/lib/')[0] for flag in flags if std.endsWith(flag, '.a')] + ['-o', to]
       ),
-      finish(path):: { inputs: linux.commands(plan.target), steps: [] },
+      finish(path):: {
+        inputs: linux.commands(plan.target) + { [if rust.mimalloc then 'allocator']: linux.allocator(plan.target) },
+        steps: [],
+      },
     },
   }

@@ -10,6 +10,8 @@ local assize = import 'assize.libsonnet';
          (import '../rust/modules.libsonnet')(assize, packages) + (import '../rust/npm.libsonnet')(assize, packages) +
          (import '../rust/published.libsonnet')(assize, packages) + {
     rules:: 4,
+    // Whether mimalloc replaces musl's allocator in a native program.
+    mimalloc:: true,
     targets+:: { [target]: {} for target in packages.linux.targets },
     compilerFor(plan, args)::
       local isNative = std.member(packages.linux.targets, plan.target);

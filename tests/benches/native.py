@@ -4,8 +4,8 @@
 usage: native.py DIRECTORY [NAME...]
 
 `assize` must be on the PATH, with both compilers in its store. DIRECTORY keeps the projects for later runs. The name
-`ripgrep` selects a race against Cargo's build, which needs `musl-gcc`, and `assize` builds this repository's last
-commit. Other names select from `TASKS`.
+`ripgrep` selects a race against Cargo's build, which needs `musl-gcc`, and `allocator` one against glibc's allocator.
+Other names select from `TASKS`.
 """
 
 import json
@@ -17,7 +17,6 @@ from pathlib import Path
 
 from compare import compare, run
 
-ROOT = Path(__file__).resolve().parents[2]
 TARGET = "x86_64-unknown-linux-musl"
 
 # Each task runs in the crate's source, and compares the program with another tool or with a known answer. The crates
@@ -64,6 +63,17 @@ SEARCHES = {
     "many matches": "-n -i 'e[a-z]' large",
     "many files": "-j2 -uu -l needle tree",
 }
+
+ALLOCATING = """fn main() {
+    let churn = || {
+        let mut blocks = vec![Vec::new(); 1000];
+        for n in 0..10_000_000_usize {
+            blocks[n * 7 % 1000] = std::hint::black_box(Vec::<u8>::with_capacity(8 + n * 13 % 2000));
+        }
+    };
+    std::thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(churn))));
+}
+"""
 
 
 def shell(script, directory):
@@ -116,16 +126,12 @@ def race():
         compare(name, f"{ours} {search} >found", f"{theirs} {search} >found", runs=21)
 
 
-def build_itself():
-    """The new executable must get the same Lua as the old one, in an empty store."""
-    run(f"rm -rf assize && git -C '{ROOT}' archive --prefix=assize/ HEAD | tar -x")
-    built = build("assize", packages=["cli"], profile="dev")
-    if built.returncode:
-        sys.exit(built.stderr[-4000:])
-
-    again = "ASSIZE_HOME=$PWD/empty ASSIZE_CACHE=$PWD/empty assize.dist/bin/assize build --builtin lua"
-    run(f"rm -rf empty && cmp <(assize build --builtin lua | head -c 56) <({again} | head -c 56)")
-    print("assize works", flush=True)
+def allocate():
+    run("rm -rf allocate && cargo -q new --vcs none allocate")
+    Path("allocate/src/main.rs").write_text(ALLOCATING)
+    run("cd allocate && cargo -q build --release --target-dir ../target")
+    build("allocate").check_returncode()
+    compare("four threads that allocate", "allocate.dist/bin/allocate", "target/release/allocate")
 
 
 def main():
@@ -135,11 +141,11 @@ def main():
     os.chdir(sys.argv[1])
 
     crates = {crate.partition("@")[0]: crate for crate in TASKS}
-    for name in sys.argv[2:] or [*crates, "ripgrep", "assize"]:
+    for name in sys.argv[2:] or [*crates, "ripgrep", "allocator"]:
         if name == "ripgrep":
             race()
-        elif name == "assize":
-            build_itself()
+        elif name == "allocator":
+            allocate()
         else:
             print(f"{crates[name]} {outcome(crates[name])}", flush=True)
 

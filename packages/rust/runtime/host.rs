@@ -7,7 +7,11 @@ pub mod process;
 
 pub mod env {
     pub use std::env::*;
-    use std::{ffi::OsStr, path::PathBuf, vec};
+    use std::{
+        ffi::{OsStr, OsString},
+        path::PathBuf,
+        vec,
+    };
 
     pub fn temp_dir() -> PathBuf {
         "/tmp".into()
@@ -15,6 +19,19 @@ pub mod env {
 
     pub fn split_paths<T: AsRef<OsStr> + ?Sized>(paths: &T) -> vec::IntoIter<PathBuf> {
         Vec::from_iter(paths.as_ref().to_string_lossy().split(':').map(Into::into)).into_iter()
+    }
+
+    pub fn join_paths<I, T>(paths: I) -> Result<OsString, JoinPathsError>
+    where
+        I: IntoIterator<Item = T>,
+        T: AsRef<OsStr>,
+    {
+        let paths = Vec::from_iter(paths.into_iter().map(|path| path.as_ref().to_owned()));
+        if paths.iter().any(|path| path.as_encoded_bytes().contains(&b':')) {
+            // Only the original can make this error, and it always does.
+            return std::env::join_paths(paths);
+        }
+        Ok(paths.join(OsStr::new(":")))
     }
 }
 

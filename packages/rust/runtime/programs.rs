@@ -8,8 +8,9 @@ const LLVM: &str = "/in/clang/llvm.core.wasm";
 /// The shell, which only builds for a native target have.
 const SHELL: &str = "/in/shell/busybox.wasm";
 
-/// The directories of the commands that such a build has: compilers, make and the shell's own.
-const COMMANDS: [&str; 2] = ["/in/cc/bin", "/in/shell/bin"];
+/// The directories of the commands that such a build can have: compilers and make, CMake, and the
+/// shell's own.
+const COMMANDS: [&str; 3] = ["/in/cc/bin", "/in/cmake/bin", "/in/shell/bin"];
 
 pub(super) enum Program {
     /// The path of a module, and its arguments.

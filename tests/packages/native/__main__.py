@@ -11,6 +11,7 @@ import sys
 import unittest
 
 from crates import OwnCrates, RealCrates  # noqa: F401
+from itself import EarlierRelease, Itself, ItselfOnArm  # noqa: F401
 from people import KEPT, PROCESSORS, ROOT, Person, WithPeople, release_address, start
 
 sys.path.append(str(ROOT / "tests/network/lab"))
@@ -90,6 +91,22 @@ class Rust(Project):
                 }}""")
             said = self.build(self.workspace("dev"), code=100)
             self.assertIn("cannot start a native program; patch or skip that script", said)
+
+    def test_allocator_is_mimalloc_unless_the_project_objects(self):
+        statistics = "MIMALLOC_SHOW_STATS=1 ../dist/bin/features 2>&1"
+        self.build(self.workspace("dev"))
+        self.assertIn("arenas", self.alice.shell(statistics))
+
+        self.build(self.workspace("dev").replace("packages.rust", "packages.rust { mimalloc:: false }"))
+        self.assertNotIn("arenas", self.alice.shell(statistics))
+
+    def test_script_can_join_paths(self):
+        self.alice.write("build.rs", """fn main() {
+            assert!(std::env::join_paths(["a:b"]).is_err());
+            println!("cargo:rustc-env=JOINED={}", std::env::join_paths(["/a", "b"]).unwrap().display());
+        }""")
+        self.alice.write("src/main.rs", 'fn main() { print!(env!("JOINED")) }')
+        self.assert_prints(self.workspace("dev"), "features", "/a:b")
 
     def test_script_can_write_to_its_source(self):
         self.alice.write("build.rs", 'fn main() { std::fs::write("src/word", "new").unwrap() }')
@@ -234,6 +251,21 @@ class CMake(Project):
     def test_project_needs_one_field(self):
         self.alice.check_out("threads")
         self.assert_prints(C.PACKAGE + "{ buildSystem:: 'cmake' }", "threads", "2.5 8\n")
+
+    def test_build_script_can_start_it(self):
+        self.alice.shell("cargo init --name answer --vcs none && cargo add --build cmake && assize init")
+        self.alice.write("c/answer.c", "int answer(void) { return 42; }")
+        self.alice.write("c/CMakeLists.txt", """cmake_minimum_required(VERSION 3.20)
+            project(answer C)
+            add_library(answer STATIC answer.c)
+            install(TARGETS answer DESTINATION .)""")
+        self.alice.write("build.rs", """fn main() {
+            println!("cargo:rustc-link-search={}", cmake::build("c").display());
+            println!("cargo:rustc-link-lib=static=answer");
+        }""")
+        self.alice.write("src/main.rs", """unsafe extern "C" { safe fn answer() -> i32; }
+            fn main() { print!("{}", answer()) }""")
+        self.assert_prints("packages.rust.workspace({ src: assize.source('.'), target: target })", "answer", "42")
 
 
 class Guide(WithPeople):

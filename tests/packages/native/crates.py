@@ -1,14 +1,11 @@
 """Compiles crates by their names."""
 
-import functools
 import hashlib
-import http.server
 import json
 import re
 import sys
-import threading
 
-from people import ROOT, Quiet, WithPeople, start
+from people import ROOT, WithPeople, serve, start
 
 sys.path.append(str(ROOT / "tests/network/lab"))
 
@@ -26,14 +23,12 @@ class OwnCrates(WithPeople):
         super().setUp()
         self.registry = self.top / "registry"
         self.registry.mkdir()
-        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=self.registry))
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.addCleanup(server.server_close)
-        self.addCleanup(server.shutdown)
-        address = f"http://127.0.0.1:{server.server_port}"
+        address = serve(self.registry)
         (self.registry / "config.json").write_text(json.dumps({"dl": address + "/{crate}.crate"}))
 
         self.alice = self.builder("alice")
+        # The allocator's source is a crate too, which this registry lacks.
+        self.alice.run("build --builtin linux.licenses")
         self.alice.env |= {"CARGO_HOME": self.alice.directory / "cargo", "CARGO_HTTP_PROXY": ""}
         source = f"source.crates-io.replace-with = 'own'\nsource.own.registry = 'sparse+{address}/'"
         self.alice.write("cargo/config.toml", source)

@@ -35,7 +35,11 @@ def release_address():
     compress(KEPT / "llvm", files)
     compress(KEPT / "rust", files)
     subprocess.run("sha256sum -- *.gz >SHA256SUMS", shell=True, cwd=files, check=True)
+    return serve(files)
 
+
+def serve(files):
+    """Returns the address of a directory, which is served until the tests end."""
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=files))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     return f"http://127.0.0.1:{server.server_port}"
