@@ -42,7 +42,11 @@ pub(super) fn cached_copies(name: &str, version: &str) -> Vec<PathBuf> {
 
 /// Returns the URL from which a released executable gets a crate if cargo is missing.
 pub(super) fn released_url(name: &str, version: &str) -> Option<String> {
-    Template::new(release::CRATES?).ok()?.fill(name, version, Some(&archive_name(name, version)))
+    Template::new(release::crates_template()?).ok()?.fill(
+        name,
+        version,
+        Some(&archive_name(name, version)),
+    )
 }
 
 /// Makes cargo download a crate into its cache.
@@ -67,21 +71,6 @@ pub(super) fn download(
         }
         other => other.map(drop),
     }
-}
-
-/// Returns the newest version that is not yanked.
-pub(super) fn newest(
-    name: &str,
-    scratch: &Path,
-    config: &Config,
-    cancel: &AtomicBool,
-) -> Result<String, FetchError> {
-    let info = client(&format!("crate:{name}"), scratch, config)?
-        .run(&["info", REGISTRY, "--", name], cancel)?;
-    // The line is `version: 1.0.0 (latest 2.0.0)` if the newest version needs a newer rustc.
-    let line = info.lines().rev().find_map(|line| line.strip_prefix("version: "));
-    let version = line.and_then(|line| line.rsplit("(latest ").next()?.split([' ', ')']).next());
-    version.map(Into::into).ok_or(FetchError::MissingResult { client: NAME, missing: "version" })
 }
 
 /// Makes rustup use the default toolchain in a directory. It would otherwise obey a toolchain file

@@ -44,27 +44,20 @@ pub enum Listing {
 }
 
 impl Registry<'_> {
-    /// Returns `None` for an unknown crate. Yanked versions never count, and pre-releases only if
-    /// there is nothing else.
+    /// Returns `None` for an unknown crate.
     pub fn newest(&self, name: &str) -> Result<Option<Newest>, FetchError> {
-        let location = format!("crate:{name}");
-        let client = self.project(&location, "")?;
-        let add = |options: &[&str]| {
-            let arguments = [&["add", "--dry-run", REGISTRY], options, &["--", name]].concat();
-            added(&client.messages(&arguments, &NEVER)?)
+        let latest = match latest(name, self.config, self.scratch) {
+            Err(error) if reports_absence(&error) => return Ok(None),
+            latest => latest?,
         };
 
-        let (name, version) = match add(&["--ignore-rust-version"]) {
-            Err(error) if reports_absence(&error) => return Ok(None),
-            added => added?,
-        };
-        let suitable = match add(&[]) {
+        let suitable = match add(&self.project(&format!("crate:{name}"), "")?, name, &[]) {
             Err(FetchError::ClientFailed { output, .. }) if output.contains("rust-version") => {
-                version.clone()
+                latest.version.clone()
             }
-            added => added?.1,
+            added => added?.version,
         };
-        Ok(Some(Newest { name, version, suitable }))
+        Ok(Some(Newest { name: latest.name, version: latest.version, suitable }))
     }
 
     /// Downloads a version. Cargo compares it with the checksum in the index.
@@ -117,17 +110,42 @@ impl Registry<'_> {
         location: &'c str,
         dependency: &str,
     ) -> Result<Client<'c>, FetchError> {
-        newest::check_online(self.config, location)?;
-        let client = client(location, self.scratch, self.config)?;
-        let manifest = format!(
-            "[workspace]\n[package]\nname = \"assize-fetch\"\nversion = \"0.0.0\"\nedition = \"2021\"\n\
-             resolver = \"3\"\nrust-version = \"{}\"\n[lib]\npath = \"lib.rs\"\n[dependencies]\n{dependency}\n",
+        let rest = format!(
+            "resolver = \"3\"\nrust-version = \"{}\"\n[dependencies]\n{dependency}",
             self.rust
         );
-        write(self.scratch, "Cargo.toml", &manifest)?;
-        write(self.scratch, "lib.rs", "")?;
-        Ok(client)
+        project(location, &rest, self.config, self.scratch)
     }
+}
+
+/// A version, with the registry's spelling of its crate's name.
+pub(crate) struct Added {
+    name: String,
+    pub(crate) version: String,
+}
+
+/// Returns the newest version for any Rust. Yanked versions never count, and pre-releases only if
+/// there is nothing else.
+pub(crate) fn latest(name: &str, config: &Config, scratch: &Path) -> Result<Added, FetchError> {
+    add(&project(&format!("crate:{name}"), "", config, scratch)?, name, &["--ignore-rust-version"])
+}
+
+/// Writes a project whose manifest continues with `rest` after the table `package`.
+fn project<'c>(
+    location: &'c str,
+    rest: &str,
+    config: &Config,
+    scratch: &'c Path,
+) -> Result<Client<'c>, FetchError> {
+    newest::check_online(config, location)?;
+    let client = client(location, scratch, config)?;
+    let manifest = format!(
+        "[workspace]\n[lib]\npath = \"lib.rs\"\n\
+         [package]\nname = \"assize-fetch\"\nversion = \"0.0.0\"\nedition = \"2021\"\n{rest}\n"
+    );
+    write(scratch, "Cargo.toml", &manifest)?;
+    write(scratch, "lib.rs", "")?;
+    Ok(client)
 }
 
 fn reports_absence(error: &FetchError) -> bool {
@@ -135,11 +153,15 @@ fn reports_absence(error: &FetchError) -> bool {
     SIGNS_OF_ABSENCE.iter().any(|sign| output.contains(sign))
 }
 
-/// Returns the name and the version in the line `Adding NAME vVERSION to dependencies`.
-fn added(messages: &str) -> Result<(String, String), FetchError> {
+/// Returns the version that `cargo add` would choose.
+fn add(client: &Client<'_>, name: &str, options: &[&str]) -> Result<Added, FetchError> {
+    let arguments = [&["add", "--dry-run", REGISTRY], options, &["--", name]].concat();
+    let messages = client.messages(&arguments, &NEVER)?;
+
+    // The line is `Adding NAME vVERSION to dependencies`.
     let line = messages.lines().find_map(|line| line.trim_start().strip_prefix("Adding "));
     let parts = line.and_then(|line| line.strip_suffix(" to dependencies")?.split_once(" v"));
     let (name, version) =
         parts.ok_or(FetchError::MissingResult { client: NAME, missing: "version" })?;
-    Ok((name.into(), version.into()))
+    Ok(Added { name: name.into(), version: version.into() })
 }

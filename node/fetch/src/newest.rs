@@ -15,7 +15,7 @@ use protocol::{
 use trust::release::Version;
 
 use super::{
-    Config, FetchError, cargo, debian, fetch_with,
+    Config, FetchError, crate_versions, debian, fetch_with,
     http::{self, Job},
     npm,
     partial::{self, Partial},
@@ -71,7 +71,9 @@ pub fn location(
             (version, format!("#{file}"))
         }
         Location::Npm { .. } => (npm::newest(name, scratch, config, &NEVER)?, String::new()),
-        Location::Crate { .. } => (cargo::newest(name, scratch, config, &NEVER)?, String::new()),
+        Location::Crate { .. } => {
+            (crate_versions::latest(name, config, scratch)?.version, String::new())
+        }
         _ => return Ok(old.clone()),
     };
     let new =

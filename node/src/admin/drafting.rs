@@ -159,7 +159,8 @@ impl Admin {
 
         let has_results =
             additions.has_results.unwrap_or(current.is_some_and(Document::has_results));
-        self.change_packages(&mut terms, changes, additions, &withdrawn, has_results)?;
+        let is_drafted =
+            self.change_packages(&mut terms, changes, additions, &withdrawn, has_results)?;
         if additions.is_delay_new {
             change_delay(machine, &mut terms, changes.delay);
         }
@@ -170,7 +171,7 @@ impl Admin {
         let nar = document.packages(u64::MAX).nar;
         let is_new_set =
             current.is_none_or(|current| current.terms().packages.iter().all(|set| set.nar != nar));
-        if changes.packages.is_some() || is_new_set && withdrawn.is_empty() {
+        if is_drafted && (changes.packages.is_some() || is_new_set) {
             let store = machine.store()?;
             store.pin("group/draft", &[nar].into())?;
             store.share(None, [&nar]).map_err(LookupError::from)?;

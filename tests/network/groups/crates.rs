@@ -152,6 +152,52 @@ fn crates_move_only_on_request() {
 
 #[test]
 #[ignore = "run `.ci/test tests/groups`"]
+fn crate_that_is_added_with_a_withdrawal_joins_the_restored_set() {
+    let club = with_shipping_set();
+    club.ok(r#"new_version 2.0; deliver --packages set
+        deliver --remove $(alice -q group draft | jq -r '.packages[-1].nar') --add crate:tool"#);
+
+    club.ok("dave fetch crate:tool; dave info app").has("1.0").lacks("2.0");
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn update_of_a_fetch_and_a_crates_name_agree_on_the_newest_version() {
+    let club = with_shipping_set();
+    club.ok("publish tool 1.1.0; publish tool 1.2.0; yank tool 1.2.0; publish tool 2.0.0-rc.1");
+
+    club.ok("change --only crate:tool --delay 0s; names").has("crate:tool@1.1.0");
+    club.ok(r#"mkdir project; cd project
+        hash=$(sha256sum <$DEST/crates/tool-1.0.0.crate | cut -c -64)
+        echo "(import 'assize.libsonnet').fetch({ crate: 'tool@1.0.0', hash: 'sha256:$hash' })" >build.jsonnet
+        dave update; cat build.jsonnet"#)
+        .has("'tool@1.1.0'");
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn search_for_an_older_version_ends() {
+    let club = with_builtin_set();
+    let publish_too_new = r#"package='rust-version = "1.999"' publish tool"#;
+    club.ok(&format!("publish tool 1.0.0; for n in {{1..31}}; do {publish_too_new} 1.$n.0; done"));
+    club.ok("alice group draft --add crate:tool").has("is version 1.0.0");
+
+    club.ok(&format!("{publish_too_new} 1.32.0; ! alice group draft --add crate:tool"))
+        .has("needs Rust 1.999");
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
+fn namesake_in_another_registry_is_not_pinned() {
+    let club = with_builtin_set();
+    club.ok("publish tool 1.0.0; mkdir -p cargo/registry/cache/other
+        echo other >cargo/registry/cache/other/tool-1.0.0.crate");
+
+    club.exits(1, "alice group draft --add crate:tool").has("registries");
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn set_without_the_function_is_refused() {
     let club = with_registry();
     club.found().ok("publish tool 1.0.0");

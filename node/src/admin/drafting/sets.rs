@@ -23,7 +23,7 @@ const HIDDEN_PACKAGES: &str = "hiddenPackages";
 
 impl Admin {
     /// Replaces the sets in `terms`. Users keep the current set until the delay of a new one is
-    /// over.
+    /// over. Returns `true` if the newest set was drafted here.
     pub(super) fn change_packages(
         &self,
         terms: &mut Terms,
@@ -31,9 +31,23 @@ impl Admin {
         additions: &Additions,
         withdrawn: &[NarHash],
         has_results: bool,
-    ) -> Result<()> {
-        self.replace_sets(terms, changes, additions)?;
-        self.drop_withdrawn(terms, withdrawn, changes.packages.is_some())?;
+    ) -> Result<bool> {
+        let now = attest::now();
+        let used = self.current.as_ref().map(|current| current.packages(now));
+        terms.packages.retain(|set| Some(set) == used || set.from > now);
+
+        // A new selection builds on the newest set. With other crates, a withdrawn set would
+        // return under another hash.
+        let keeps_selection =
+            changes.only.is_empty() && additions.built.is_empty() && !additions.updates_crates;
+        let has_new_set = changes.packages.is_some() || used.is_none();
+        if has_new_set {
+            self.replace_sets(terms, changes, additions)?;
+        }
+        self.drop_withdrawn(terms, withdrawn, has_new_set)?;
+        if !has_new_set && !keeps_selection {
+            self.replace_sets(terms, changes, additions)?;
+        }
 
         for set in &mut terms.packages {
             *set = match set.catalogue() {
@@ -45,7 +59,7 @@ impl Admin {
                 _ => continue,
             };
         }
-        Ok(())
+        Ok(has_new_set || !keeps_selection)
     }
 
     /// Chooses the sets. A new one lists its attributes, which the caller turns into a catalogue if
@@ -57,13 +71,8 @@ impl Admin {
         additions: &Additions,
     ) -> Result<()> {
         let now = attest::now();
-        let used = self.current.as_ref().map(|current| current.packages(now).clone());
-        terms.packages.retain(|set| Some(set) == used.as_ref() || set.from > now);
-
-        let keeps_selection =
-            changes.only.is_empty() && additions.built.is_empty() && !additions.updates_crates;
+        let used = terms.packages.first().cloned();
         let base = match (&changes.packages, terms.packages.last()) {
-            (None, Some(_)) if keeps_selection => return Ok(()),
             (None, Some(newest)) => self.call.tree_from_peers(newest.archive())?,
             (project, _) => {
                 terms.assize = own_version();
@@ -167,17 +176,18 @@ impl Admin {
         let store = self.call.machine.store()?;
         let cache = self.call.machine.cache();
 
-        let mut parts: Vec<(String, _)> = Vec::new();
         if project.builtin {
-            parts.push((PROJECT.into(), self.call.machine.builtin_set()?.path));
-        } else {
-            let request = self.call.request(project, None, None, Mode::List)?;
-            let copy = self.call.machine.copy_project(&request.root, allowed)?;
-            add_tree(&store, &copy)?;
-            allowed.check(&store, &request.root, &copy.archive.nar)?;
-            parts.extend(request.sets.into_iter().chain([(PROJECT.into(), copy.path)]));
+            let tree = self.call.machine.builtin_source_tree()?;
+            add_tree(&store, &tree)?;
+            return Ok(tree);
         }
 
+        let request = self.call.request(project, None, None, Mode::List)?;
+        let copy = self.call.machine.copy_project(&request.root, allowed)?;
+        add_tree(&store, &copy)?;
+        allowed.check(&store, &request.root, &copy.archive.nar)?;
+
+        let parts = Vec::from_iter(request.sets.into_iter().chain([(PROJECT.into(), copy.path)]));
         let packed = parts.iter().map(|(_, from)| Packed::from_path(cache, from, &[]));
         let packed = packed.collect::<std::io::Result<Vec<_>>>()?;
         let mut all = Assembly::default();
