@@ -1,6 +1,6 @@
 //! The command-line interface: global options, and the list of subcommands.
 
-use std::{ffi::OsString, path::PathBuf, process::ExitCode};
+use std::{ffi::OsString, path::PathBuf, process::ExitCode, sync::LazyLock};
 
 use ::node::machine::{BuildOptions, Call, purpose::Purpose, votes::marks};
 use clap::{
@@ -73,6 +73,11 @@ mod why;
 
 const EXAMPLES: &str = examples!("assize demo", "assize build lua");
 
+static VERSION: LazyLock<String> = LazyLock::new(|| {
+    let stamped = ::node::fetch::stamp::Stamp::own().commit.as_deref();
+    format!("{} ({})", env!("CARGO_PKG_VERSION"), stamped.unwrap_or(env!("COMPILED_COMMIT")))
+});
+
 /// A peer-to-peer network that accepts a binary only if builders you chose got the same bytes
 ///
 /// Run a node, fetch what enough builders agree on, publish your own signed builds, and audit
@@ -81,7 +86,7 @@ const EXAMPLES: &str = examples!("assize demo", "assize build lua");
 #[derive(clap::Parser, Debug)]
 #[command(
     name = "assize",
-    version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("COMPILED_COMMIT"), ")"),
+    version = VERSION.as_str(),
     after_help = EXAMPLES,
     after_long_help = format!("{}\n\n{EXAMPLES}", exit::CODES_HELP),
     max_term_width = 100,

@@ -319,7 +319,7 @@ fn clients() -> [Check; 5] {
         client(
             "cargo",
             "fetches `crate:…`",
-            node::fetch::release::CRATES.is_none().then_some(for_crates),
+            node::fetch::release::crates_template().is_none().then_some(for_crates),
         ),
         client(
             "go",

@@ -71,6 +71,8 @@ pub mod release;
 #[doc(hidden)]
 pub mod service;
 mod settings;
+#[doc(hidden)]
+pub mod stamp;
 
 pub use self::{
     config::{Config, MirrorError, Mirrors, Prefix, Template},

@@ -16,21 +16,34 @@ use super::{
     FetchError, Fetching,
     http::{self, Job},
     partial::{CHUNK_BYTES, Partial, check_cancelled, disk_error},
+    stamp::Stamp,
 };
 
 /// Maximum length of `SHA256SUMS`, in bytes.
 const LIST_BYTES_MAX: u64 = 1 << 20;
 
-/// The address of this release. Only the executables of `cli/dist/make --address` have one.
+/// The address of this release, if it was compiled in. An executable can also have a stamp with one.
 pub const PUBLIC: Option<&str> = option_env!("ASSIZE_DEFAULT_RELEASE_URL");
 
-/// The template for the URLs of crates. Only the executables of `cli/dist/make` have one.
+/// The template for the URLs of crates, if it was compiled in.
 pub const CRATES: Option<&str> = option_env!("ASSIZE_DEFAULT_CRATES_URL");
+
+/// Returns the address at which this executable was published.
+#[doc(hidden)]
+pub fn published_address() -> Option<&'static str> {
+    Stamp::own().release.as_deref().or(PUBLIC).filter(|address| !address.is_empty())
+}
+
+/// Returns the template for the URLs of crates that the publisher of this executable has chosen.
+#[doc(hidden)]
+pub fn crates_template() -> Option<&'static str> {
+    Stamp::own().crates.as_deref().or(CRATES)
+}
 
 /// Returns the directory with the release's files, without a final slash.
 pub fn address() -> Option<String> {
     let own = std::env::var("ASSIZE_RELEASE_URL").ok();
-    let address = own.as_deref().or(PUBLIC)?;
+    let address = own.as_deref().or(published_address())?;
     (!address.is_empty()).then(|| address.trim_end_matches('/').to_owned())
 }
 

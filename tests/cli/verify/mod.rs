@@ -3,6 +3,7 @@
 mod cargo;
 mod dissent;
 mod hosts;
+mod stamps;
 mod subjects;
 
 use tests::{Sandbox, machine::Machine};

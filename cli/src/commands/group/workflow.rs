@@ -165,9 +165,8 @@ impl JobIdentity {
 
 /// Returns the shell command with which a job installs Assize, if its repository is no fork of Assize.
 pub(super) fn installer(typed: Option<String>) -> Result<String, CliError> {
-    let released = node::fetch::release::PUBLIC.filter(|url| !url.is_empty());
-    let released =
-        released.map(|url| format!("curl -fsSL {} | sh", quote(&format!("{url}/install.sh"))));
+    let released = node::fetch::release::published_address()
+        .map(|url| format!("curl -fsSL {} | sh", quote(&format!("{url}/install.sh"))));
     typed.or(released).ok_or_else(|| {
         CliError::new(
             Code::Usage,

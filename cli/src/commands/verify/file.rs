@@ -8,6 +8,7 @@ use std::{
 use difference::Difference;
 use node::{
     eval::BUILD_FILE,
+    fetch::stamp::Stamp,
     machine::{
         Call,
         release::verifying::{
@@ -39,6 +40,16 @@ pub(super) struct FileArgs {
     #[arg(long, value_name = "DIR", requires = "source")]
     subdirectory: Option<PathBuf>,
 
+    /// Build file inside SOURCE [default: `build.jsonnet`]
+    #[arg(
+        short = 'f',
+        long = "file",
+        value_name = "PATH",
+        requires = "source",
+        conflicts_with = "subdirectory"
+    )]
+    build_file: Option<PathBuf>,
+
     /// Attribute that has the file [default: all]
     #[arg(long, value_name = "ATTR")]
     attribute: Option<String>,
@@ -66,7 +77,11 @@ impl FileArgs {
             path,
             subject: &subject,
             source: self.source(path)?,
-            inside: self.subdirectory.as_deref().unwrap_or(Path::new("")),
+            inside: self
+                .build_file
+                .as_deref()
+                .or(self.subdirectory.as_deref())
+                .unwrap_or(Path::new("")),
             attribute: self.attribute.as_deref(),
             reads_private_git: self.private_git,
         };
@@ -181,6 +196,7 @@ fn print(
     let Counterpart { output, path, expected, omitted, .. } = counterpart;
     let file = check.path.to_string_lossy();
     let sum = check.subject.forms[0].sha256();
+    let stamp = stamp_of(expected);
     releases::objections(judged).for_each(|line| context.tell(&line));
     if context.json {
         let data = json!({
@@ -189,13 +205,16 @@ fn print(
             "difference": difference, "reproducedBy": Vec::from_iter(judged.reproducers.keys()),
             "inputs": basis.inputs, "uncompiled": basis.uncompiled, "fromSource": basis.is_from_source,
             "prebuiltFiles": basis.prebuilt,
-            "accepted": !is_refused, "omitted": omitted, "derivedBuildFile": derived,
+            "accepted": !is_refused, "omitted": omitted, "derivedBuildFile": derived, "stamp": stamp,
         });
         return output::json("verification", &data);
     }
     let mut lines = Vec::from_iter(sum.map(|sum| format!("sha256  {sum}  {}", escape_line(&file))));
     lines.push(format!("source  {}", escape_line(source)));
     lines.push(format!("output  {}  {}", output.nar, escape_line(path)).trim_end().into());
+    if let Some(stamp) = &stamp {
+        lines.extend(stamp_lines(stamp, stamp_of(&counterpart.found), &check.source));
+    }
     if !omitted.is_empty() {
         lines.push(format!("npm leaves out {}", escape_line(&omitted.join(", "))));
     }
@@ -207,6 +226,29 @@ fn print(
     lines.extend(verdict(&checked.built, &escape_line(&file)));
     lines.iter().try_for_each(|line| output::say(line))?;
     difference.map(ToString::to_string).unwrap_or_default().lines().try_for_each(output::say)
+}
+
+fn stamp_of(form: &Form) -> Option<Stamp> {
+    let Form::File(content) = form else { return None };
+    Stamp::of(content)
+}
+
+/// Shows the part of the file that comes from its publisher instead of the source.
+fn stamp_lines(expected: &Stamp, found: Option<Stamp>, source: &Source) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(claimed) = found.and_then(|found| found.commit) {
+        let remark = match source {
+            Source::Directory(_) => "; to check that, name the source as URL#COMMIT",
+            Source::Git { .. } if expected.commit.as_ref() == Some(&claimed) => "",
+            Source::Git { .. } => ", which is not that of the source",
+        };
+        lines.push(format!("stamp   names the commit {claimed}{remark}"));
+    }
+
+    for (what, address) in [("compilers", &expected.release), ("crates", &expected.crates)] {
+        lines.extend(address.iter().map(|address| format!("stamp   gets {what} from {address}")));
+    }
+    lines
 }
 
 fn verdict(Built { counterpart, basis, .. }: &Built, file: &str) -> Vec<String> {

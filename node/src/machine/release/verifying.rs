@@ -57,7 +57,7 @@ pub struct Check<'c> {
     pub path: &'c Path,
     pub subject: &'c Subject,
     pub source: Source,
-    /// The directory of the project in the source.
+    /// The directory of the project in the source, or its build file.
     pub inside: &'c Path,
     pub attribute: Option<&'c str>,
     /// Let the source name repositories that only this user can read.
@@ -95,17 +95,25 @@ pub fn check(call: &Call, check: &Check<'_>) -> Result<Checked> {
             false => Authorship::Foreign(publisher),
         };
     });
-    let (root, source) = open(&call, check)?;
-    let (request, derived) = match derive(&call, &root, &source)? {
+    let Opened { path, shown: source, commit } = open(&call, check)?;
+    let root = path.parent().filter(|_| path.is_file()).unwrap_or(&path).to_owned();
+    let derived = if path == root { derive(&call, &root, &source)? } else { None };
+    let (request, derived) = match derived {
         Some((request, text)) => (request, Some(text)),
         None => {
             // Without `root`, a symlink as the build file would choose the directory that it can read.
-            let project = Project { root: Some(root.clone()), ..Project::at(&root) };
+            let project = Project { root: Some(root.clone()), ..Project::at(&path) };
             (call.request(&project, Some(pins(&call, &root)?), None, Mode::Build)?, None)
         }
     };
     let attribute = check.attribute.filter(|text| !matches!(*text, "" | ".")).map(String::from);
-    let built = build_without_copies(&call, check, Request { attribute, ..request })?;
+    let mut built = build_without_copies(&call, check, Request { attribute, ..request })?;
+
+    if let Counterpart { expected: Form::File(file), found: Form::File(published), .. } =
+        &mut built.counterpart
+    {
+        fetch::stamp::repeat(file, published, commit.as_deref());
+    }
     Ok(Checked { source, derived, built })
 }
 
@@ -206,13 +214,23 @@ fn build(
     Ok(Built { counterpart, judged, basis, is_refused })
 }
 
-/// Returns the directory of the project, and its description.
-fn open(call: &Call, check: &Check<'_>) -> Result<(PathBuf, String)> {
+/// A source on this machine.
+struct Opened {
+    /// The directory of the project, or its build file.
+    path: PathBuf,
+    /// The directory, or the address with its commit.
+    shown: String,
+    commit: Option<String>,
+}
+
+fn open(call: &Call, check: &Check<'_>) -> Result<Opened> {
     let real = |path: &Path| {
         path.real().map_err(|source| ProjectError::Unreadable { path: path.into(), source })
     };
-    let (top, shown) = match &check.source {
-        Source::Directory(path) => (real(path)?, real(path)?.display().to_string()),
+    let top = match &check.source {
+        Source::Directory(path) => {
+            Opened { path: real(path)?, shown: real(path)?.display().to_string(), commit: None }
+        }
         Source::Git { url, revision } => {
             let origin = git::Origin::Remote(git::Request {
                 url: url.clone(),
@@ -224,12 +242,16 @@ fn open(call: &Call, check: &Check<'_>) -> Result<(PathBuf, String)> {
             if let Some(pointer) = files.pointers.first() {
                 call.machine.tell(Notice::LfsPointer(pointer));
             }
-            (real(&files.tree.path)?, format!("{}#{}", git::shown(url), files.commit))
+            Opened {
+                path: real(&files.tree.path)?,
+                shown: format!("{}#{}", git::shown(url), files.commit),
+                commit: Some(files.commit.to_string()),
+            }
         }
     };
-    match real(&top.join(check.inside))? {
-        root if root.starts_with(&top) => Ok((root, shown)),
-        file => Err(ProjectError::OutsideRoot { file, root: top }.into()),
+    match real(&top.path.join(check.inside))? {
+        path if path.starts_with(&top.path) => Ok(Opened { path, ..top }),
+        file => Err(ProjectError::OutsideRoot { file, root: top.path }.into()),
     }
 }
 
