@@ -1,14 +1,19 @@
 //! The options that several commands share.
 
-use std::{path::PathBuf, time::Duration};
+use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, Args as _, Command, parser::ValueSource};
+use clap::{
+    Arg, ArgMatches, Args as _, Command, ValueHint,
+    builder::{PathBufValueParser, TypedValueParser as _},
+    parser::ValueSource,
+};
 use node::machine::purpose::SetChoice;
 use node::{
     machine::{Allowed, BuildOptions, Project},
     net::Multiaddr,
     shell::quote,
 };
+use protocol::glob::Glob;
 use report::{
     exit::{CliError, Code},
     hints::Hints,
@@ -174,15 +179,25 @@ pub(crate) fn value_name(arg: &Arg) -> &str {
     arg.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str())
 }
 
-/// Parses a number with the unit `s`, `m`, `h` or `d`.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, &'static str> {
-    let parse = |(unit, seconds): (char, u64)| {
-        Some(Duration::from_secs(
-            seconds * u64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?),
-        ))
+/// Parses a pattern for the names of packages.
+pub(crate) fn parse_pattern(text: &str) -> Result<Glob, String> {
+    let pattern = Glob::new(text).map_err(|error| error.to_string())?;
+    node::typed::pattern_doubt(&pattern).map_or(Ok(pattern), Err)
+}
+
+/// Makes each path of a command and its subcommands understand `~/`. A shell leaves that alone
+/// after `=`, and inside quotes.
+pub(crate) fn with_home_in_paths(command: Command) -> Command {
+    let path_type = clap::value_parser!(PathBuf).type_id();
+    let in_home = |path: PathBuf| match (path.strip_prefix("~"), std::env::home_dir()) {
+        (Ok(inside), Some(home)) => home.join(inside),
+        _ => path,
     };
-    let found = [('s', 1), ('m', 60), ('h', 3600), ('d', 86_400)].into_iter().find_map(parse);
-    found
-        .or((text == "0").then_some(Duration::ZERO))
-        .ok_or("expected a time such as 30s, 90m, 5h or 3d")
+
+    command.mut_subcommands(with_home_in_paths).mut_args(|arg| {
+        if arg.get_value_parser().type_id() != path_type {
+            return arg;
+        }
+        arg.value_parser(PathBufValueParser::new().map(in_home)).value_hint(ValueHint::AnyPath)
+    })
 }

@@ -4,7 +4,7 @@ use std::{ffi::OsString, path::PathBuf, process::ExitCode, sync::LazyLock};
 
 use ::node::machine::{BuildOptions, Call, purpose::Purpose, votes::marks};
 use clap::{
-    CommandFactory as _, FromArgMatches as _, Parser as _,
+    CommandFactory as _, FromArgMatches as _,
     error::{ContextKind, ContextValue, ErrorKind},
 };
 use protocol::capitals::lowered;
@@ -14,6 +14,7 @@ use report::{
 };
 
 use crate::{
+    args::with_home_in_paths,
     context::Context,
     group_choice::{Choice, Names, Rule},
     kept_options::KeptOptions,
@@ -185,7 +186,7 @@ enum Command {
 impl Cli {
     /// Parses the command line and runs the command.
     pub(crate) fn main() -> ExitCode {
-        let mut command = Self::command();
+        let mut command = with_home_in_paths(Self::command());
         let words = command_line();
         let matches = command.try_get_matches_from_mut(&words);
         match matches.and_then(|matches| Ok((Self::from_arg_matches(&matches)?, matches))) {
@@ -232,7 +233,10 @@ impl Cli {
 
             let Choice { group, words } =
                 names.choose(&context, group_rule(&self.command), words)?;
-            let command = words.map_or(self.command, |words| Self::parse_from(words).command);
+            let command = words.map_or(self.command, |words| {
+                let matches = definition.clone().get_matches_from(words);
+                Command::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+            });
             kept.group = group.label().map(Into::into);
 
             let chosen = context.in_group(&group);

@@ -3,6 +3,7 @@
 use std::{
     io::{self, IsTerminal as _},
     sync::OnceLock,
+    time::Duration,
 };
 
 use report::{
@@ -19,6 +20,7 @@ pub(crate) fn can_ask(json: bool) -> bool {
 }
 
 pub(crate) fn answer(question: &str) -> io::Result<String> {
+    let _turn = platform::terminal::take_turn(Duration::MAX);
     output::print_error(question);
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).map(|_| answer.trim().into())

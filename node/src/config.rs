@@ -12,6 +12,8 @@ use platform::paths::Real as _;
 use protocol::name::Name;
 use serde::Deserialize;
 
+use crate::typed;
+
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Config {
@@ -138,8 +140,17 @@ impl WholeConfig {
     pub(crate) fn from_settings(settings: Settings) -> Result<Self, ConfigError> {
         let mut value = settings.into();
         crate::compat::rename_settings(&mut value).map_err(ConfigError::Content)?;
-        let whole: Self = serde_path_to_error::deserialize(value)
+        if let Some(policy) = value.get_mut("policy") {
+            typed::spell_out(policy);
+        }
+        let mut whole: Self = serde_path_to_error::deserialize(value)
             .map_err(|error| invalid(&error.path().to_string(), error.inner()))?;
+
+        for path in whole.share.iter_mut().chain(&mut whole.node.site) {
+            if let (Ok(inside), Some(home)) = (path.strip_prefix("~"), std::env::home_dir()) {
+                *path = home.join(inside);
+            }
+        }
 
         if let Some(path) = whole.share.iter().find(|path| path.is_relative()) {
             return Err(ConfigError::RelativeShare(path.clone()));
@@ -151,6 +162,17 @@ impl WholeConfig {
             return Err(ConfigError::NoJobs);
         }
         Ok(whole)
+    }
+
+    /// Describes the values that can match nothing.
+    pub(crate) fn doubts(&self) -> Vec<String> {
+        let within = |key: &'static str| move |doubt| format!("in the setting `{key}`, {doubt}");
+        let patterns = self.watch.packages.iter().filter_map(typed::pattern_doubt);
+        let hosts = self.fetch.private_hosts.iter().filter_map(|host| typed::host_doubt(host));
+        patterns
+            .map(within("watch.packages"))
+            .chain(hosts.map(within("fetch.privateHosts")))
+            .collect()
     }
 
     pub(crate) fn config(&self) -> Config {
@@ -188,6 +210,11 @@ impl WholeConfig {
     }
 }
 
+fn has_only_comments(request: &Request) -> bool {
+    let bytes = request.read(&request.file);
+    bytes.is_ok_and(|bytes| typed::is_blank(&protocol::text::decode_lossy(&bytes)))
+}
+
 impl Config {
     /// Reads the configuration at `path`, or returns the default if there is no such file.
     /// `executable` is the path of this program, which evaluates the file in a separate process.
@@ -221,7 +248,11 @@ impl Config {
             mode: Mode::Json,
         };
         let evaluation = eval::evaluate_cached(executable, cache, &request, |_| {});
-        let evaluation = evaluation.map_err(ConfigError::Eval)?;
+        let evaluation = match evaluation {
+            // People turn settings off by making them comments.
+            Err(_) if has_only_comments(&request) => return Ok(Settings::new()),
+            evaluation => evaluation.map_err(ConfigError::Eval)?,
+        };
         // `std.parseJson` lets the last of two equal keys win, which a reader of a policy may overlook.
         for used in &evaluation.uses {
             if let FileUse::Import { path, .. } = used

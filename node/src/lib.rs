@@ -54,6 +54,8 @@ pub mod substitute;
 pub mod template;
 #[doc(hidden)]
 pub mod tools;
+#[doc(hidden)]
+pub mod typed;
 pub mod watch;
 
 #[doc(inline)]

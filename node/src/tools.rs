@@ -5,6 +5,7 @@ pub(crate) mod files;
 mod formats;
 mod merging;
 mod reading;
+mod typed;
 pub(crate) mod worktrees;
 
 use std::{
@@ -15,7 +16,7 @@ use std::{
 
 use mirror::invitation::Invitation;
 use protocol::{id::NarHash, name::Name, plain::escape_line};
-use run::profile::projects::generation_name;
+use run::profile::{Owners, projects::generation_name};
 use serde::Serialize;
 
 pub use self::files::Stored;
@@ -33,6 +34,8 @@ pub struct Tools {
     /// The packages, by attribute.
     pub tools: BTreeMap<String, Tool>,
     pub access: declared::Declared,
+    /// The further commands, by whose names the project has asked for its tools.
+    pub typed: Owners,
 }
 
 /// A pinned package. Its JSON has only what determines its commands.
@@ -140,6 +143,7 @@ impl Tools {
         };
         let pins =
             if self.access.is_empty() { pins } else { serde_json::json!([pins, self.access]) };
+        let pins = if self.typed.is_empty() { pins } else { serde_json::json!([pins, self.typed]) };
         generation_name(&self.directory, &pins.to_string())
     }
 }

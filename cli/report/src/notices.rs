@@ -62,6 +62,8 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
         Notice::FurtherGroupFailed { label, cause } => {
             warning(format!("cannot ask the group `{label}`: {cause}"))
         }
+        Notice::Doubt(doubt) => warning(*doubt),
+        Notice::PinnedAs(name) => note(format!("this package is pinned already, as `{name}`")),
         Notice::AccessWithoutTool(command) => warning(format!(
             "`assize-tools/access.txt` has lines for `{command}`, which the project does not pin"
         )),

@@ -11,7 +11,7 @@ use trust::{
     coalition::Exposure,
     date::Day,
     policy::{PackagePolicy, Preset, RuleSource},
-    roster::{Attester, EVERYONE},
+    roster::Attester,
 };
 
 use crate::{
@@ -27,19 +27,7 @@ const POLICY_BYTES_MAX: u64 = 1 << 20;
 /// Parses a rule such as `2 of alice,bob,carol` or `majority of everyone`, and returns the
 /// corresponding policy.
 pub fn parse_threshold(text: &str) -> Option<Value> {
-    let (count, names) = text.split_once(" of ")?;
-    let count = match count.trim() {
-        share @ ("all" | "majority" | "two-thirds") => json!(share),
-        number => json!(number.parse::<u32>().ok()?),
-    };
-    // `assize trust list` marks a roster group with `@`.
-    let names = Vec::from_iter(names.split(',').map(|name| name.trim().trim_start_matches('@')));
-    let voters = match names[..] {
-        // In a list, a roster group has only one vote.
-        [pool] if pool == EVERYONE || count != 1 => json!(pool),
-        _ => json!(names),
-    };
-    Some(json!({ "rule": { "atLeast": count, "of": voters } }))
+    Some(json!({ "rule": node::typed::threshold(text)? }))
 }
 
 /// Reads a policy, which is given as a preset name, a threshold rule or a file path.
@@ -56,11 +44,14 @@ pub fn read_policy(text: &str) -> Result<Value, CliError> {
     let invalid = |cause: &dyn std::fmt::Display| {
         CliError::new(Code::Policy, format!("`{text}` is not a valid policy: {cause}"))
     };
-    protocol::json::from_str(&protocol::text::decode(&bytes).map_err(|error| invalid(&error))?)
-        .map_err(|error| {
-            invalid(&error)
-                .hint("write the value of the configuration's `policy` field to the file, as JSON")
-        })
+    let json = protocol::text::decode(&bytes).map_err(|error| invalid(&error))?;
+    let mut policy = protocol::json::from_str(&json).map_err(|error| {
+        invalid(&error)
+            .hint("write the value of the configuration's `policy` field to the file, as JSON")
+    })?;
+
+    node::typed::spell_out(&mut policy);
+    Ok(policy)
 }
 
 /// Returns the names of all presets, for messages.

@@ -16,11 +16,14 @@ use node::{
     shell::quote,
 };
 use protocol::{name::Name, plain::escape_line};
+use serde_json::Map;
 
 use crate::output::{self, Style};
 
 /// The list of the built-in packages. A launcher evaluates nothing, so it cannot ask the set itself.
 const CATALOGUE: &str = include_str!("../../../docs/catalogue.md");
+const ALIASES: &str = include_str!("../../../packages/aliases.json");
+const SECOND_COMMANDS: &str = include_str!("../../../packages/commands.json");
 
 struct Explanation {
     /// The rest of a sentence that begins with the program's name.
@@ -64,13 +67,19 @@ fn variables(name: &Name, variables: &BTreeSet<String>) -> Explanation {
     )
 }
 
-/// Returns the built-in package that is named like a command, such as `python` for `python3`.
-fn package_for(command: &str) -> Option<&str> {
+/// Returns the name under which a built-in package gives this command, such as `gzip` for `gunzip`.
+fn package_for(command: &str) -> Option<String> {
     if command == "sh" {
-        return Some("busybox");
+        return Some("busybox".into());
     }
-    let names = [command, command.trim_end_matches(|character: char| character.is_ascii_digit())];
-    names.into_iter().find(|name| CATALOGUE.contains(&format!("\n| [`{name}`](")))
+
+    let [aliases, second_commands] = [ALIASES, SECOND_COMMANDS]
+        .map(|table| serde_json::from_str::<Map<_, _>>(table).unwrap_or_default());
+    if aliases.contains_key(command) || CATALOGUE.contains(&format!("\n| [`{command}`](")) {
+        return Some(command.into());
+    }
+    let mut packages = second_commands.into_iter();
+    packages.find(|(_, commands)| commands.get(command).is_some()).map(|(package, _)| package)
 }
 
 fn native(name: &Name, is_pinned: bool, command: &str) -> Explanation {

@@ -70,9 +70,17 @@ impl Allow {
     fn named(&self) -> Result<Access, CliError> {
         let [read, write] = [&self.read, &self.write]
             .map(|all| all.iter().map(|path| real(path)).collect::<Result<Vec<_>, _>>());
+        let (read, write) = (read?, write?);
+        let doubt =
+            read.iter().chain(&write).find_map(|path| node::typed::path_doubt(path.as_ref()));
+        if let Some(doubt) = doubt.filter(|_| !self.revoke) {
+            return Err(CliError::new(Code::Usage, output::plain(&doubt))
+                .hint("if you mean exactly that path, create it first"));
+        }
+
         let given = [
-            ("read", &read?),
-            ("write", &write?),
+            ("read", &read),
+            ("write", &write),
             ("env", &self.env),
             ("listen", &self.listen),
             ("connect", &self.connect),
@@ -91,10 +99,11 @@ impl Allow {
         Ok(named)
     }
 
-    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+    pub(crate) fn run(mut self, context: &Context) -> Result<ExitCode, CliError> {
         let named = self.named()?;
+        let is_revoking = self.revoke;
         let change = |all: &mut Access| {
-            if self.revoke {
+            if is_revoking {
                 all.retain(|permission| !named.is_empty() && !named.contains(permission));
             } else {
                 all.extend(named.iter().cloned());
@@ -112,6 +121,11 @@ impl Allow {
             }
             found => found?,
         };
+        // A further command has the access of the one that it belongs to.
+        let pinned_owner = tools.as_ref().and_then(|tools| tools.typed.get(&self.name).cloned());
+        let name = pinned_owner.or(profile.typed_owners()?.remove(&self.name));
+        self.name = name.unwrap_or(self.name);
+
         let pinning = tools.filter(|tools| {
             profile
                 .read(&tools.generation())

@@ -175,7 +175,8 @@ pub(crate) struct Upgrade {
 }
 
 impl Upgrade {
-    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+    pub(crate) fn run(mut self, context: &Context) -> Result<ExitCode, CliError> {
+        self.names = super::installed::installed_names(&context.machine.profile()?, self.names)?;
         let call = self.installing.building.for_programs(&context.call());
         // After a failure, the programs of other projects are still upgraded.
         let refreshed = refresh_groups(&call, &self.names, |call| call.refresh(Depth::Reports));

@@ -185,11 +185,34 @@ pub(crate) struct Remove {
 impl Remove {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let profile = context.machine.profile()?;
-        let names = if self.all { profile.programs()?.into_keys().collect() } else { self.names };
+        let names = if self.all {
+            profile.programs()?.into_keys().collect()
+        } else {
+            installed_names(&profile, self.names)?
+        };
         print_switch(context, &profile.remove(&names)?)?;
         tell_kept_programs(context);
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Replaces the other names of installed programs, such as `sqlite3`, by those of their commands.
+pub(super) fn installed_names(
+    profile: &node::profile::Profile,
+    names: Vec<Name>,
+) -> Result<Vec<Name>, CliError> {
+    let programs = profile.programs()?;
+    let typed = profile.typed_owners()?;
+    let own_name = |name: Name| {
+        let mut asked_for =
+            programs.iter().filter(|(_, program)| program.from.attribute == name.as_str());
+        match (asked_for.next(), asked_for.next()) {
+            _ if programs.contains_key(&name) => name,
+            (Some((only, _)), None) => only.clone(),
+            _ => typed.get(&name).cloned().unwrap_or(name),
+        }
+    };
+    Ok(names.into_iter().map(own_name).collect())
 }
 
 /// Names the programs that take up space only because another generation has them.

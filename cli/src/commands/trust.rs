@@ -133,7 +133,8 @@ impl TrustCommand {
                 let mut attester = Attester { key, groups, operator, until, note };
                 let own = context.machine.keys().attester()?;
                 let before = general_rule(context);
-                change(context, |roster| {
+                context.call().change_roster(|roster| -> Result<(), CliError> {
+                    let known_doubts = node::typed::roster_doubts(roster);
                     if let Some(old) = roster.get(&name).filter(|_| replace).cloned() {
                         roster.remove(&name)?;
                         attester.operator = attester.operator.or(old.operator);
@@ -142,7 +143,8 @@ impl TrustCommand {
                         }
                     }
                     roster.add(name.clone(), attester)?;
-                    own.map_or(Ok(()), |own| roster.check_own(&own))
+                    node::typed::refuse_new_doubts(roster, &known_doubts)?;
+                    Ok(own.map_or(Ok(()), |own| roster.check_own(&own))?)
                 })?;
                 print(context, |other| *other == name)?;
                 print_policy_notes(context, before);

@@ -38,7 +38,7 @@ pub(crate) struct Watch {
     attesters: Vec<Name>,
 
     /// Rebuild only packages that match a pattern, such as `lua*`; can be repeated
-    #[arg(long, value_name = "PATTERN")]
+    #[arg(long, value_name = "PATTERN", value_parser = crate::args::parse_pattern)]
     package: Vec<Glob>,
 
     /// Accept rebuild requests from these senders

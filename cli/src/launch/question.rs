@@ -38,9 +38,13 @@ const SETTLING_TIME: Duration = Duration::from_millis(100);
 /// The local modes of a terminal that no editor, pager or prompt for a password is using.
 const SHOWS_LINES: u32 = 0o12;
 
-/// Usual line editing, with only Ctrl-C, Ctrl-\, Backspace, Ctrl-U and Ctrl-D as special keys.
+const CTRL_C: u8 = 3;
+const SIGINT: i32 = 2;
+
+/// Usual line editing, with only Backspace, Ctrl-U and Ctrl-D as special keys. Ctrl-C ends the line,
+/// because its signal would end this process before it has restored the terminal.
 const USUAL: Settings =
-    ([0o400, 0o5, 0o1073], [3, 28, 127, 21, 4, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+    ([0o400, 0o5, 0o1072], [0, 0, 127, 21, 4, 0, 1, 0, 0, 0, 0, CTRL_C, 0, 0, 0, 0]);
 
 pub(super) struct Question {
     pub(super) name: Name,
@@ -75,21 +79,40 @@ impl Asker for Question {
 fn ask(question: &str) -> io::Result<Answer> {
     // The answer never comes from stdin, which a pipe or a file can fill.
     let terminal = fs::open(Path::new("/dev/tty"), OFlags::RDWR | OFlags::CLOEXEC, Mode::empty())?;
-    std::thread::sleep(SETTLING_TIME);
-
-    let before @ ([_, _, local_modes], _) = termios::get(&terminal)?;
     let [_, _, foreground] = termios::window(&terminal)?;
     let [_, own_group] = platform::children::relatives();
-    if foreground != own_group || local_modes & SHOWS_LINES != SHOWS_LINES {
+    if foreground != own_group {
         return Ok(Answer::No);
     }
 
-    let answer = read_answer(&terminal, question);
+    // The run's other processes wait only so long, so the time for the turn counts too.
+    let start = Instant::now();
+    let Some(_turn) = platform::terminal::take_turn(QUESTION_TIMEOUT) else {
+        return Ok(Answer::No);
+    };
+    std::thread::sleep(SETTLING_TIME);
+
+    let before @ ([_, _, local_modes], _) = termios::get(&terminal)?;
+    if local_modes & SHOWS_LINES != SHOWS_LINES {
+        return Ok(Answer::No);
+    }
+
+    let line = read_answer(&terminal, question, QUESTION_TIMEOUT.saturating_sub(start.elapsed()));
     termios::set(&terminal, before, false)?;
-    answer
+    let line = line?;
+    if line.ends_with(char::from(CTRL_C)) {
+        platform::children::kill(0, SIGINT)?;
+    }
+
+    Ok(match line.trim().to_lowercase().as_str() {
+        "y" | "yes" => Answer::Always,
+        "o" | "once" => Answer::ThisRun,
+        _ => Answer::No,
+    })
 }
 
-fn read_answer(terminal: &OwnedFd, question: &str) -> io::Result<Answer> {
+/// Returns an empty line if the user gives no answer, or if a program has interfered.
+fn read_answer(terminal: &OwnedFd, question: &str, timeout: Duration) -> io::Result<String> {
     // This also discards all that was typed before the question.
     termios::set(terminal, USUAL, true)?;
     let settings = termios::get(terminal)?;
@@ -97,20 +120,13 @@ fn read_answer(terminal: &OwnedFd, question: &str) -> io::Result<Answer> {
     let is_dumb = std::env::var_os("TERM").is_none_or(|kind| kind == "dumb");
     file.write_all([if is_dumb { "" } else { PLAIN_TEXT }, question].concat().as_bytes())?;
 
-    if !has_line_within(terminal, QUESTION_TIMEOUT) {
+    if !has_line_within(terminal, timeout) {
         file.write_all(b"\n")?;
-        return Ok(Answer::No);
+        return Ok(String::new());
     }
 
     let line = read_line(&mut file)?;
-    if termios::get(terminal)? != settings {
-        return Ok(Answer::No);
-    }
-    Ok(match line.trim().to_lowercase().as_str() {
-        "y" | "yes" => Answer::Always,
-        "o" | "once" => Answer::ThisRun,
-        _ => Answer::No,
-    })
+    Ok(if termios::get(terminal)? == settings { line } else { String::new() })
 }
 
 fn has_line_within(terminal: &OwnedFd, timeout: Duration) -> bool {

@@ -17,6 +17,8 @@ use std::{
     sync::atomic::AtomicBool,
 };
 
+use protocol::{derivation::Fetch, location::Location};
+
 use super::{Config, Template, client::Client, error::FetchError, partial::disk_error, release};
 
 /// Name of the program, also used in error messages.
@@ -47,6 +49,21 @@ pub(super) fn released_url(name: &str, version: &str) -> Option<String> {
         version,
         Some(&archive_name(name, version)),
     )
+}
+
+/// Fails if a fetch has only a crate as its location, and this machine has no way to get that.
+pub fn check_source(fetch: &Fetch, config: &Config) -> Result<(), FetchError> {
+    let [location] = &fetch.locations[..] else { return Ok(()) };
+    let Ok(Location::Crate { name, version }) = location.parse() else { return Ok(()) };
+
+    let has_source = config.mirrors.crates.is_some()
+        || release::crates_template().is_some()
+        || !cached_copies(name.as_str(), version.as_str()).is_empty()
+        || platform::shell::find_command(NAME).is_some();
+    if has_source {
+        return Ok(());
+    }
+    Err(FetchError::MissingClient { client: NAME, location: location.to_string() })
 }
 
 /// Makes cargo download a crate into its cache.

@@ -52,6 +52,8 @@ use serde::{Deserialize, Serialize};
 use store::roots;
 
 pub use copies::forward;
+#[doc(hidden)]
+pub use extras::Owners;
 pub use launch::{Launch, LaunchError};
 use manifest::MANIFEST;
 
@@ -178,6 +180,8 @@ pub struct Profile {
     executable: PathBuf,
     /// The generation of the project whose added access applies.
     project: Option<String>,
+    /// The names by which the user has asked for the programs of the next generation.
+    typed: Owners,
     /// A JSON object with the second commands of each command that may hide others on the `PATH`.
     #[doc(hidden)]
     pub usual_commands: &'static [u8],
@@ -192,6 +196,7 @@ impl Profile {
             directory: roots::directory(home),
             executable: executable.into(),
             project: None,
+            typed: Owners::new(),
             usual_commands: &[],
         }
     }
@@ -341,12 +346,12 @@ impl Profile {
         let before = self.programs()?;
         let mut after = before.clone();
         change(&mut after)?;
-        if after != before {
+        if after != before || self.has_new_typed(CURRENT, &after) {
             if generation.is_some() {
                 self.check_understood()?;
             }
             let number = self.numbers()?.last().map_or(1, |last| last.saturating_add(1));
-            self.add(number, generation, after.clone())?;
+            self.with_earlier_typed()?.add(number, generation, after.clone())?;
             generation = Some(number);
         }
         // Switch even if nothing changed: an earlier command may have been killed before it synced

@@ -27,6 +27,7 @@ use crate::machine::{
     Allowed, Call, Error, Machine, MemberError, Project, Result, error::extra::ExtraError,
     notice::Notice,
 };
+use crate::typed;
 
 /// Time after which a new version expires.
 const LIFE: Duration = Duration::from_hours(365 * 24);
@@ -132,7 +133,9 @@ impl Admin {
             }
         }
 
+        let known_doubts = typed::roster_doubts(&members);
         add_members(machine, &mut members, changes, current.is_none())?;
+        typed::refuse_new_doubts(&members, &known_doubts)?;
         for new in changes.members.iter().flat_map(|member| &member.node).chain(&additions.nodes) {
             // A ticket that does not parse leads to no node, so it is dropped too.
             terms.peers.retain(|old| old.parse().is_ok_and(|old: Ticket| old.node != new.node));
@@ -153,6 +156,7 @@ impl Admin {
 
         let change = MemberChange { before: names_before, after: member_names(&members) };
         policy::update(&mut terms.policy, &change, changes.policy.as_ref());
+        machine.tell_doubts(typed::policy_doubts(&terms.policy));
 
         terms.name = changes.name.clone().unwrap_or(terms.name);
         terms.expires = attest::now() + LIFE.as_secs();

@@ -23,6 +23,9 @@ use crate::{
 /// Something that the user should know, and that does not make an operation fail. All texts may
 /// come from other people.
 pub enum Notice<'n> {
+    /// A value in a file or a signed document cannot mean what it seems to.
+    Doubt(&'n str),
+
     // Projects.
     /// A warning of the build file.
     FromBuildFile(&'n str),
@@ -42,6 +45,8 @@ pub enum Notice<'n> {
         file: &'n Path,
         cause: &'n Error,
     },
+    /// The project pins the package already, under this name.
+    PinnedAs(&'n str),
     /// The project declares access for a command that it does not pin.
     AccessWithoutTool(&'n Name),
     FetchingCommit {

@@ -108,7 +108,15 @@ impl Machine {
             settings.remove("share");
             settings.insert("attest".into(), false.into());
         }
-        WholeConfig::from_settings(settings).map_err(|error| failed(path, error))
+        let whole = WholeConfig::from_settings(settings).map_err(|error| failed(path, error))?;
+        self.tell_doubts(whole.doubts());
+        Ok(whole)
+    }
+
+    pub(crate) fn tell_doubts(&self, doubts: impl IntoIterator<Item = String>) {
+        for doubt in doubts {
+            self.tell(super::notice::Notice::Doubt(&doubt));
+        }
     }
 
     pub(crate) fn invalid_setting(&self, key: &str, why: impl std::fmt::Display) -> Error {

@@ -20,7 +20,7 @@ use super::{
 const DIRECTORY_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of entries in the directory.
-const ENTRIES_MAX: usize = 1000;
+pub(super) const ENTRIES_MAX: usize = 1000;
 
 /// An empty file, because Git does not keep a directory without files.
 const KEEP: &str = ".keep";
@@ -106,8 +106,12 @@ impl Stored {
 
     fn read(directory: PathBuf) -> io::Result<Option<Self>> {
         let Some(top) = read_file(&directory.join(FILE))? else { return Ok(None) };
-        let tools =
-            Tools { access: super::declared::read(&directory)?, directory, tools: BTreeMap::new() };
+        let tools = Tools {
+            access: super::declared::read(&directory)?,
+            typed: super::typed::read(&directory)?,
+            directory,
+            tools: BTreeMap::new(),
+        };
         let mut stored = Self { tools, conflicts: Conflicts::new(), top, files: None };
 
         let ours = stored.read_side(|sides| Some(&sides.ours))?;
@@ -189,6 +193,7 @@ pub(crate) fn write(tools: &Tools, old: Option<&Stored>) -> io::Result<Vec<PathB
 
     let directory = tools.directory.join(DIRECTORY);
     write_directory(&directory, tools)?;
+    super::typed::write(&tools.directory, &tools.typed)?;
     // This comes last, so that an interrupted conversion leaves a valid file of format 1.
     if old.is_none_or(|old| old.files.is_none() || merging::has_markers(&old.top)) {
         document::write_source(&tools.path(), MARKER)?;
@@ -210,6 +215,7 @@ fn has_same_files(current: Option<&Stored>, old: Option<&Stored>) -> bool {
 /// new tool, or one that is updated alone, needs a file of its own.
 fn keeps_single_file(old: &Stored, new: &Tools) -> bool {
     old.files.is_none()
+        && old.tools.typed == new.typed
         && new.tools.iter().all(|(name, tool)| {
             let was_pinned = old.tools.tools.contains_key(name) || old.conflicts.contains_key(name);
             was_pinned && !tool.source.is_exact

@@ -24,10 +24,15 @@ pub(crate) fn counterparts(project: &Path) -> Vec<PathBuf> {
     directories
 }
 
+/// Returns the top of the worktree that contains a project.
+pub(crate) fn top(project: &Path) -> Option<&Path> {
+    project.ancestors().find(|above| above.join(".git").symlink_metadata().is_ok())
+}
+
 /// Returns `None` unless the project is in a repository with linked worktrees. A worktree whose
 /// files cannot be read is not shown to belong to the repository, so it is left out.
 fn in_other_worktrees(project: &Path) -> Option<Vec<PathBuf>> {
-    let top = project.ancestors().find(|above| above.join(".git").symlink_metadata().is_ok())?;
+    let top = top(project)?;
     let inner = project.strip_prefix(top).ok()?;
     let common = repository(top)?;
 

@@ -26,6 +26,8 @@ pub enum Error {
     PartialFeed(AttesterKey),
     #[error("no node in the link has the group's document")]
     LinkUnanswered,
+    #[error("the link names only this machine's node")]
+    LinkToOwnNode,
     #[error("cannot reach {}", escape_line(&.0.join(", ")))]
     LinkUnreachable(Vec<String>),
     /// Contains the mirror that demands no login, if one is known.

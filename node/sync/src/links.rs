@@ -105,9 +105,15 @@ async fn from_nodes(client: &GroupClient, handle: &Handle, link: &Invitation) ->
         return Ok(opened);
     }
 
-    if let Some(node) = client.peers.client()
-        && node.status().await?.peers.is_empty()
-    {
+    let Some(node) = client.peers.client() else { return Err(Error::LinkUnanswered) };
+    let status = node.status().await?;
+    let is_own = |ticket: &protocol::ticket::Ticket| {
+        net::peers::id_of(&ticket.node).is_some_and(|id| id.to_string() == status.node)
+    };
+    if link.nodes.iter().all(is_own) {
+        return Err(Error::LinkToOwnNode);
+    }
+    if status.peers.is_empty() {
         return Err(Error::LinkUnreachable(link.addresses()));
     }
     Err(Error::LinkUnanswered)

@@ -21,7 +21,7 @@ class Questions(Installed):
         for name in self.packages.split():
             self.addCleanup(self.assize, "allow", name, "--revoke")
 
-    def at_terminal(self, script, *answers, code=0, typed_before=""):
+    def at_terminal(self, script, *answers, code=0, typed_before="", pause=0):
         """Gives one answer to each question, and returns the screen."""
         child, terminal = pty.fork()
         if not child:
@@ -37,6 +37,8 @@ class Questions(Installed):
             except OSError:
                 break
             if screen.count(PROMPT) > given:
+                # A second question that does not wait would appear in this time.
+                time.sleep(pause)
                 os.write(terminal, f"{answers[given] if given < len(answers) else 'n'}\n".encode())
                 given += 1
         else:
@@ -123,6 +125,18 @@ class Questions(Installed):
         screen = self.at_terminal(f"busybox sh -c '{noise} sleep 0.3; echo $STAGE >done; wait'", "o")
         self.assertIn(f"{PROMPT}o\n", screen)
         self.prints("cat done", "test")
+
+    def test_two_runs_ask_one_after_the_other(self):
+        self.makefile("all:\n\t@echo $(STAGE)")
+        lua = "lua -e 'print(os.getenv(\"STAGE\"))'"
+        script = f"before=$(stty -g); make >/dev/null | {lua}; test $before = $(stty -g)"
+        screen = self.at_terminal(script, "o", "o", pause=2)
+        self.assertEqual(re.findall(re.escape(PROMPT) + "(.)", screen), ["o", "o"], screen)
+
+    def test_ctrl_c_restores_the_terminal_and_reaches_the_job(self):
+        self.makefile("all:\n\t@echo $(STAGE)")
+        script = "trap 'echo stopped' INT; before=$(stty -g); make; test $before = $(stty -g)"
+        self.assertIn("stopped", self.at_terminal(script, "\x03"))
 
     def test_one_hint_works_without_a_terminal(self):
         self.shell("mkdir ../../etc ../../lib; echo ID=7 >../../lib/release; ln -s ../lib/release ../../etc/release")

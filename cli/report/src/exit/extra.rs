@@ -36,6 +36,8 @@ impl From<&ExtraError> for CliError {
                 "run `assize init`, or name a project with `-f PATH`; `assize upgrade` renews installed programs, and `assize use --update` pinned tools",
             ),
             ExtraError::Unreached(_) | ExtraError::NodesUnreached => with(Code::Unreachable).hint(TRY_LATER),
+            ExtraError::Doubtful(_) => with(Code::Usage),
+            ExtraError::LinkToOwnNode => with(Code::Unreachable).hint("ask the admin to run `assize node start`, and then try again"),
             ExtraError::LinkUnanswered => with(Code::Unreachable).hint("try again if the link is only seconds old, or ask a member for the link from `assize group show --link`, and pass it to `assize join`; a private group needs its current secret, which is not stored with a project's pinned tools"),
             ExtraError::LinkUnreachable(_) => with(Code::Unreachable).hint("check your network, and ask a member to run `assize node start`, or for the current link"),
             ExtraError::RuleNotAgreed => with(Code::Pending).hint(crate::agreement::REVIEW),

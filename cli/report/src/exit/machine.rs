@@ -277,6 +277,11 @@ impl From<InstallError> for CliError {
     fn from(error: InstallError) -> Self {
         let with = described(&error);
         match error {
+            InstallError::Several { packages, source }
+                if packages.iter().any(|package| package == "sh.busybox") =>
+            {
+                Self::from(*source).hint("for a shell, name the package `busybox`")
+            }
             InstallError::Several { packages, source } => {
                 Self::from(*source).hint(format!("the packages include {}", choices(&packages)))
             }
@@ -291,10 +296,18 @@ impl From<InstallError> for CliError {
             }
             InstallError::WouldHide { name, .. } => with(Code::Failed)
                 .hint(format!("add `--as {name}` to confirm this, or choose another name")),
-            InstallError::Upgrade { name, from, source } => Self::from(*source).hint(format!(
-                "fix {}, run `assize remove {name}`, or name the programs to upgrade",
-                describe(&from)
-            )),
+            InstallError::Upgrade { name, from, source } => {
+                let cause = Self::from(*source);
+                // Only these failures lie in the package. Any other cause knows its own remedy.
+                if cause.hint.is_some() && ![Code::Evaluation, Code::NotFound].contains(&cause.code)
+                {
+                    return cause;
+                }
+                cause.hint(format!(
+                    "fix {}, run `assize remove {name}`, or name the programs to upgrade",
+                    describe(&from)
+                ))
+            }
         }
     }
 }

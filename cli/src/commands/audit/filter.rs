@@ -20,7 +20,7 @@ use crate::context::Context;
 #[derive(clap::Args, Debug)]
 pub(crate) struct Filter {
     /// Only packages that match a pattern, such as `lua*`
-    #[arg(long, value_name = "PATTERN")]
+    #[arg(long, value_name = "PATTERN", value_parser = crate::args::parse_pattern)]
     package: Option<Glob>,
     /// Only disagreements that involve this builder: a name from `assize trust list`, `self`, or a
     /// key

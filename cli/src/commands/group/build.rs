@@ -11,7 +11,6 @@ use report::{exit::CliError, output};
 use serde_json::json;
 
 use crate::{
-    args::parse_duration,
     commands::{join, push::Push},
     context::Context,
 };
@@ -31,7 +30,7 @@ pub(crate) struct Build {
     #[arg(long = "as", value_name = "NAME")]
     member: Option<Name>,
     /// Stop after this time, such as 90m or 5h; the next run continues
-    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long = "for", value_name = "TIME", value_parser = node::typed::duration)]
     time: Option<Duration>,
     /// Number of parallel builds [default: number of processors]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]

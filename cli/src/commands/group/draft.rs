@@ -10,6 +10,7 @@ use node::{
     machine::{Changes, Member, Project},
     member::pushing,
     mirror::Address,
+    typed,
 };
 use protocol::{key::AttesterKey, name::Name, ticket::Ticket};
 use report::{exit::CliError, output, policy::read_policy};
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 use trust::group::Document;
 
 use crate::{
-    args::{Ignored, parse_duration},
+    args::Ignored,
     commands::{push::Push, trust::key_or_ticket},
     context::Context,
 };
@@ -76,7 +77,7 @@ pub(crate) struct Draft {
     policy: Option<String>,
 
     /// Time for which votes count after a member's last signature, unless the policy's file sets it
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = typed::duration)]
     pub(super) fresh: Option<Duration>,
 
     /// Package set to build: `builtin`, or a project without the names that begin with a dot
@@ -96,7 +97,7 @@ pub(crate) struct Draft {
     update_crates: bool,
 
     /// Time until users take a changed set, in which the members build it [default: 3d]
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = typed::duration)]
     delay: Option<Duration>,
 
     /// Format of the document; with 3, the members sign their results, and users download little more
@@ -210,9 +211,7 @@ impl Draft {
         if let Some(fresh) = self.fresh
             && let Value::Object(fields) = policy.get_or_insert(json!({}))
         {
-            fields
-                .entry("fresh")
-                .or_insert(output::count(fresh.as_secs().div_ceil(3600), "hour").into());
+            fields.entry("fresh").or_insert(typed::age(fresh));
         }
 
         let changes = Changes {

@@ -29,6 +29,7 @@ const SECRET_FILE: &str = "attester.secret";
 /// File name of the feed in a backup.
 const FEED_FILE: &str = "feed.evidence";
 
+const CONFIG_FILE: &str = "config.jsonnet";
 const GROUP_SETTINGS_FILE: &str = "ties.json";
 
 /// Maximum size of any other file in a backup, in bytes.
@@ -48,10 +49,9 @@ pub(super) fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
     let files = settings(context).into_iter().filter(|(_, path)| path.exists());
     for (name, path) in files.chain([(SECRET_FILE, context.machine.keys().path())]) {
         let mut content = file::read(&path, SETTINGS_BYTES_MAX)?;
-        if let Some(user) = context.machine.covered_config().filter(|_| is_generated_config(&path))
-        {
-            let [user, own] = [user, &path].map(|file| file::read_text(file, SETTINGS_BYTES_MAX));
-            content = format!("(\n{}\n) +\n{}", user?, own?).into();
+        if name == CONFIG_FILE && !stands_alone(context, &path, &content) {
+            let (_, settings) = context.machine.settings()?;
+            content = format!("{:#}\n", serde_json::Value::Object(settings)).into();
         }
         write_private(&dir.join(name), &content)?;
     }
@@ -65,6 +65,13 @@ pub(super) fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
         context.tell("note: the backup also has your logins for mirrors, unencrypted");
     }
     Ok(())
+}
+
+/// Returns `false` if the settings also come from other files, so that a backup needs their values.
+fn stands_alone(context: &Context, path: &Path, content: &[u8]) -> bool {
+    let extends_users_file =
+        context.machine.covered_config().is_some() && is_generated_config(path);
+    !extends_users_file && !protocol::text::decode_lossy(content).contains("import")
 }
 
 pub(super) fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
@@ -127,7 +134,7 @@ fn settings(context: &Context) -> [(&'static str, PathBuf); 11] {
         ("agreed.json", Agreement::path(home)),
         ("group.json", context.machine.group_file().path().into()),
         ("peers.json", PeersFile::new(home).path().into()),
-        ("config.jsonnet", config.unwrap_or_else(|| home.join("config.jsonnet"))),
+        (CONFIG_FILE, config.unwrap_or_else(|| home.join(CONFIG_FILE))),
         ("admin.secret", context.machine.keys().admin_path()),
         ("node.secret", context.machine.keys().node_path()),
     ]

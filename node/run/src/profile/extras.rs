@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! 7/commands/gunzip        has the name of the installed command that it belongs to
+//! 7/typed/sqlite3          the same, for the name by which the user has asked for that command
 //! 7/share/man/man1/…       `man` looks beside each directory on the PATH
 //! ```
 
@@ -18,6 +19,10 @@ use super::{CURRENT, Installed, Profile, ProfileError, Programs, create, sync};
 use crate::program::{read, resolve};
 
 const COMMANDS: &str = "commands";
+const TYPED: &str = "typed";
+
+/// Further names of commands, each with the installed command that it starts.
+pub type Owners = BTreeMap<Name, Name>;
 
 /// Maximum number of files that are taken from one directory of a package.
 const FILES_MAX: usize = 256;
@@ -117,11 +122,54 @@ fn link_or_write(old: &Path, new: &Path, content: &[u8]) -> io::Result<()> {
 
 /// Returns the commands of a generation that have come with an installed one.
 pub(super) fn second_commands(generation: &Path) -> Vec<Name> {
-    let files = fs::read_dir(generation.join(COMMANDS)).into_iter().flatten().flatten();
-    files.filter_map(|file| Name::new(file.file_name().to_str()?).ok()).collect()
+    all_owners(generation).into_keys().collect()
+}
+
+fn all_owners(generation: &Path) -> Owners {
+    [COMMANDS, TYPED].into_iter().flat_map(|kind| read_owners(&generation.join(kind))).collect()
+}
+
+fn read_owners(directory: &Path) -> Owners {
+    let with_owner = |file: fs::DirEntry| {
+        let owner = Name::new(fs::read_to_string(file.path()).ok()?).ok()?;
+        Some((Name::new(file.file_name().to_str()?).ok()?, owner))
+    };
+    fs::read_dir(directory).into_iter().flatten().flatten().filter_map(with_owner).collect()
+}
+
+fn write_owner(directory: &Path, name: &str, owner: &Name) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
+    create(&directory.join(name), false, owner.as_str())?;
+    sync(directory)
 }
 
 impl Profile {
+    /// Gives the next generation the names by which the user has asked for its programs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_typed(self, typed: Owners) -> Self {
+        Self { typed, ..self }
+    }
+
+    /// Returns the typed names of the current generation.
+    #[doc(hidden)]
+    pub fn typed_owners(&self) -> Result<Owners, ProfileError> {
+        Ok(read_owners(&self.generation_path(CURRENT)?.join(TYPED)))
+    }
+
+    /// Returns the profile for the successor of the current generation, which keeps its typed names.
+    pub(super) fn with_earlier_typed(&self) -> Result<Self, ProfileError> {
+        let mut typed = self.typed_owners()?;
+        typed.extend(self.typed.clone());
+        Ok(self.clone().with_typed(typed))
+    }
+
+    /// Returns `true` if a typed name is no command of a generation yet.
+    pub(super) fn has_new_typed(&self, generation: &str, programs: &Programs) -> bool {
+        let owners = self.owners(generation).unwrap_or_default();
+        self.typed.keys().any(|name| !owners.contains_key(name) && !programs.contains_key(name))
+    }
+
     /// Writes the documents and the second commands of all programs into a generation.
     pub(super) fn write_extras(&self, generation: &Path, programs: &Programs) -> io::Result<()> {
         let usual: Value = serde_json::from_slice(self.usual_commands).unwrap_or_default();
@@ -143,10 +191,15 @@ impl Profile {
                     && (usual[owner.as_str()].get(name).is_some() || !hides())
                 {
                     taken.push(name.into());
-                    fs::create_dir_all(&directory)?;
-                    create(&directory.join(name), false, owner.as_str())?;
-                    sync(&directory)?;
+                    write_owner(&directory, name, owner)?;
                 }
+            }
+        }
+
+        for (name, owner) in self.typed.iter().filter(|(_, owner)| programs.contains_key(*owner)) {
+            if !taken.iter().any(|other| other.eq_ignore_ascii_case(name.as_str())) {
+                taken.push(name.to_string());
+                write_owner(&generation.join(TYPED), name.as_str(), owner)?;
             }
         }
         Ok(())
@@ -155,12 +208,7 @@ impl Profile {
     /// Returns the second commands of a generation, each with its installed command.
     #[doc(hidden)]
     pub fn owners(&self, generation: &str) -> Result<BTreeMap<Name, Name>, ProfileError> {
-        let directory = self.generation_path(generation)?;
-        let with_owner = |command: Name| {
-            let owner = fs::read_to_string(directory.join(COMMANDS).join(command.as_str())).ok()?;
-            Some((command, Name::new(owner).ok()?))
-        };
-        Ok(second_commands(&directory).into_iter().filter_map(with_owner).collect())
+        Ok(all_owners(&self.generation_path(generation)?))
     }
 
     /// Returns the program of any command, and the installed command whose access it has.
@@ -177,7 +225,9 @@ impl Profile {
         let second = self.owners(generation)?.get(name).and_then(|owner| {
             let (owner, main) = programs.remove_entry(owner)?;
             let archive = self.archive(&main).ok()?;
-            let path = other_programs(&archive, &main).remove(name)?;
+            let Some(path) = other_programs(&archive, &main).remove(name) else {
+                return Some((owner, main));
+            };
             let (module, wrapper) = resolve(&archive, &path).ok()?;
             Some((owner, Installed { module: Modules::hash(module), path, wrapper, ..main }))
         });

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use eval::Evaluation;
-use protocol::id::DerivationId;
+use protocol::{
+    derivation::{Derivation, Kind},
+    id::DerivationId,
+};
 use store::Store;
 use sync::Unreached;
 use trust::resolve::NodeState;
@@ -60,8 +63,15 @@ impl Call {
         let mut situation =
             Situation::new(options.intent(Intent::Program), Availability::Unaccepted);
         for (origin, evaluation) in packages.into_iter().filter(|(origin, _)| origin.is_set()) {
-            if self.known(store, evaluation)?.values().all(|(_, outputs)| outputs.is_some()) {
+            let mut missing = self.known(store, evaluation)?;
+            missing.retain(|_, (_, outputs)| outputs.is_none());
+            if missing.is_empty() {
                 continue;
+            }
+
+            // With builders, one of them may still supply the sources.
+            if is_alone {
+                self.check_sources(missing.keys().map(|id| &evaluation.derivations[id]))?;
             }
             if node.is_none() && !is_alone {
                 node = Some(self.node(store, Reach::Peers)?.1);
@@ -81,6 +91,18 @@ impl Call {
 }
 
 impl Call {
+    /// Fails at once if a download would fail only after the builds before it.
+    fn check_sources<'d>(&self, missing: impl Iterator<Item = &'d Derivation>) -> Result<()> {
+        let config = self.machine.config()?.fetch;
+        for derivation in missing {
+            if let Kind::Fetch(fetch) = derivation.kind() {
+                fetch::cargo::check_source(fetch, &config)
+                    .map_err(|error| Error::Fetch(error.into()))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Fails if a package of the group must be neither downloaded nor built now.
     pub(super) fn check_supply(
         &self,

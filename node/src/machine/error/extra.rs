@@ -28,6 +28,11 @@ pub enum ExtraError {
     Unreached(Address),
     #[error("nothing was built, because the group's nodes may have the result, and none answers")]
     NodesUnreached,
+    /// An option cannot mean what it seems to.
+    #[error("{}", escape_line(.0))]
+    Doubtful(String),
+    #[error("the link leads only to this machine's node, which has not received the group yet")]
+    LinkToOwnNode,
     #[error("no node in the link has supplied the group's document")]
     LinkUnanswered,
     #[error("no node in the link can be reached; the addresses are {}", escape_line(&.0.join(", ")))]

@@ -156,6 +156,7 @@ impl From<sync::Error> for Error {
             Client::NoQuorum(group) => MemberError::NoQuorum(group).into(),
             Client::PartialFeed(key) => MemberError::PartialFeed(key).into(),
             Client::RuleNotAgreed => ExtraError::RuleNotAgreed.into(),
+            Client::LinkToOwnNode => ExtraError::LinkToOwnNode.into(),
             Client::LinkUnanswered => ExtraError::LinkUnanswered.into(),
             Client::LinkUnreachable(addresses) => ExtraError::LinkUnreachable(addresses).into(),
             Client::Unguarded(mirror) => ExtraError::SourcesMayLeak(mirror).into(),

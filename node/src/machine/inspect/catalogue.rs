@@ -59,6 +59,16 @@ impl Call {
         }
     }
 
+    /// Returns all names that a set has for a package, such as `sqlite` and `sqlite3`.
+    pub(crate) fn other_names(
+        &self,
+        origin: &PackageOrigin,
+        attribute: &str,
+    ) -> Result<Vec<String>> {
+        let entry = self.indexed(origin, attribute)?;
+        Ok(entry.map(|entry| [vec![entry.name], entry.aliases].concat()).unwrap_or_default())
+    }
+
     /// Returns the entry with this name or alias.
     pub(crate) fn indexed(&self, origin: &PackageOrigin, attribute: &str) -> Result<Option<Entry>> {
         let mut all = self.index(origin)?.into_iter().map(|(name, entry)| Entry { name, ..entry });

@@ -70,6 +70,12 @@ impl Candidate {
         chosen.or(released).unwrap_or_else(|| self.root().name.clone())
     }
 
+    /// Returns the package's attribute as a further command, if the command has another name.
+    pub(super) fn typed_name(&self) -> Option<Name> {
+        let is_package = self.release.is_none() && self.from.program.is_none();
+        command_for(&self.from.attribute).filter(|typed| is_package && *typed != self.name())
+    }
+
     /// Adds this package to `all` as the command `name`.
     pub(super) fn add_to(self, all: &mut Candidates, name: Name) -> Result<()> {
         if name.as_str() == "assize" || all.get(&name).is_some_and(|other| other.from != self.from)
@@ -136,16 +142,27 @@ impl Call {
         }
     }
 
+    /// Fails unless an attribute is one package. Builds nothing.
+    pub(super) fn check_name(&self, origin: &PackageOrigin, attribute: &str) -> Result<()> {
+        if self.accepted_by_results(origin, attribute)?.is_some() {
+            return Ok(());
+        }
+
+        match self.without_builds().evaluate_in(origin, Some(attribute), Mode::List) {
+            Ok(evaluation) => check_single(&evaluation, attribute),
+            Err(error) if error.is_missing() || matches!(error, Error::Interrupted) => Err(error),
+            // The full evaluation may succeed with builds, and otherwise repeats this error.
+            Err(_) => Ok(()),
+        }
+    }
+
     pub(super) fn evaluated_candidate(
         &self,
         origin: PackageOrigin,
         from: Selection,
     ) -> Result<Candidate> {
         let evaluation = self.evaluate_in(&origin, Some(&from.attribute), Mode::Build)?;
-        single_root(&evaluation, &from.attribute).map_err(|error| {
-            let packages = evaluation.roots.iter().map(|root| root.attribute.clone()).collect();
-            InstallError::Several { packages, source: error.into() }
-        })?;
+        check_single(&evaluation, &from.attribute)?;
 
         let implied =
             if from.file.is_none() { self.implied(&evaluation.roots[0])? } else { Vec::new() };
@@ -198,6 +215,18 @@ impl Call {
             Vec::new()
         }))
     }
+}
+
+fn check_single(evaluation: &Evaluation, attribute: &str) -> Result<()> {
+    single_root(evaluation, attribute).map(drop).map_err(|error| {
+        let packages = evaluation.roots.iter().map(|root| root.attribute.clone()).collect();
+        InstallError::Several { packages, source: error.into() }.into()
+    })
+}
+
+/// Returns the command that a user expects of an attribute. A path such as `tools.jq` suggests none.
+pub(super) fn command_for(attribute: &str) -> Option<Name> {
+    Name::new(attribute).ok().filter(|_| !attribute.contains('.'))
 }
 
 pub(super) fn canonical(path: &Path) -> Result<PathBuf> {

@@ -7,7 +7,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use platform::{paths::Real as _, shell::find_command};
+use platform::{
+    paths::{Real as _, to_program},
+    shell::find_command,
+};
 use protocol::name::Name;
 use run::profile::Selection;
 
@@ -127,7 +130,12 @@ impl Consent {
     }
 
     pub(super) fn add(&mut self, project: &Path, question: String) {
-        let request = Request { question: Some(question.clone()), record: question };
+        self.add_unless_typed(project, question, false);
+    }
+
+    /// Like [`Consent::add`]. If the user has typed the request, it is approved without a question.
+    pub(super) fn add_unless_typed(&mut self, project: &Path, question: String, is_typed: bool) {
+        let request = Request { question: (!is_typed).then(|| question.clone()), record: question };
         self.0.entry(project.into()).or_default().push(request);
     }
 
@@ -161,7 +169,17 @@ pub(super) fn approvals(machine: &Machine, project: &Path) -> Result<BTreeSet<St
     let profile = machine.profile()?;
     let mut all = BTreeSet::new();
     for counterpart in worktrees::counterparts(project) {
-        all.extend(profile.approved(&counterpart)?);
+        let approved = profile.approved(&counterpart)?;
+        let tops = worktrees::top(&counterpart).zip(worktrees::top(project));
+        all.extend(approved.iter().filter_map(|record| moved(record, tops?)));
+        all.extend(approved);
     }
     Ok(all)
+}
+
+/// Returns the approval of a path in one worktree as that of the same path in another.
+fn moved(record: &str, (from, to): (&Path, &Path)) -> Option<String> {
+    let [from, to] = [from, to].map(|top| to_program(top).display().to_string());
+    let (request, inside) = record.split_once(&format!(" {from}"))?;
+    (inside.is_empty() || inside.starts_with('/')).then(|| format!("{request} {to}{inside}"))
 }

@@ -59,9 +59,9 @@ impl Call {
         failures: &mut Failures,
     ) -> Result<Switch> {
         let seen = plan.installed.clone();
+        let profile = self.machine.profile()?.with_typed(plan.typed.clone());
         let (_store, programs) = self.build_programs(plan, options, failures)?;
 
-        let profile = self.machine.profile()?;
         let switch = profile.install(&seen, programs)?;
         profile.remember_cache(self.machine.cache().directory());
         Ok(switch)
@@ -70,8 +70,9 @@ impl Call {
     /// Like [`Call::install`], but returns a directory of commands that lasts while the file is
     /// open.
     pub fn lend(&self, plan: InstallPlan, options: &BuildOptions) -> Result<(PathBuf, File)> {
+        let profile = self.machine.profile()?.with_typed(plan.typed.clone());
         let (_store, programs) = self.build_programs(plan, options, &mut Failures::Fatal)?;
-        Ok(self.machine.profile()?.lend(programs)?)
+        Ok(profile.lend(programs)?)
     }
 
     /// Gets the output: from a release file or from peers if it is accepted, and otherwise by
@@ -131,7 +132,7 @@ impl Call {
     /// store is open.
     pub(super) fn build_programs(
         &self,
-        InstallPlan { candidates, installed }: InstallPlan,
+        InstallPlan { candidates, installed, .. }: InstallPlan,
         options: &BuildOptions,
         failures: &mut Failures,
     ) -> Result<(Arc<Store>, Programs)> {

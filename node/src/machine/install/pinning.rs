@@ -3,6 +3,7 @@
 
 mod lookup;
 mod sources;
+mod typed_names;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +11,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use access::Access;
+use access::{Access, Meaning};
 use eval::BUILD_FILE;
 use platform::paths::Real as _;
 use protocol::name::Name;
@@ -167,12 +168,22 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
             directory: own_checkout().map_or_else(env::current_dir, Ok)?.real()?,
             tools: BTreeMap::new(),
             access: BTreeMap::new(),
+            typed: BTreeMap::new(),
         },
     };
-    let sources = sources::choose(&sets, old.as_ref(), changes, typed, &mut tools)?;
+    let mut sources = sources::choose(&sets, old.as_ref(), changes, typed, &mut tools)?;
     let kept = kept_programs(call, &sets, &tools)?;
 
+    let namesakes = typed_names::take_namesakes(&sets, old.as_ref(), &mut sources)?;
+    for pinned in namesakes.values() {
+        call.machine.tell(Notice::PinnedAs(pinned));
+    }
     let MissingTools { install, set_requests } = plan_missing_tools(&sets, &sources, &kept)?;
+
+    let planned = install.candidates.iter().map(|(name, candidate)| (name, &candidate.from));
+    let commands = planned.chain(kept.iter().map(|(name, program)| (name, &program.from)));
+    let commands = commands.map(|(name, from)| (from.attribute.as_str(), name)).collect();
+    let new_names = typed_names::update(&mut tools, changes, old.as_ref(), &commands, &namesakes);
 
     let named = changes.named();
     let route = Route::Pins(&tools.directory);
@@ -181,6 +192,10 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
     for request in set_requests {
         consent.add(&tools.directory, request);
     }
+    for (name, owner) in &tools.typed {
+        let request = format!("`{name}` becomes a command, which starts `{owner}`");
+        consent.add_unless_typed(&tools.directory, request, new_names.contains(name));
+    }
 
     for (command, access) in &tools.access {
         if !kept.contains_key(command) && install.commands().all(|(name, _)| name != command) {
@@ -188,6 +203,11 @@ pub fn plan(call: &Call, old: Option<Stored>, changes: &Changes) -> Result<Plan>
             continue;
         }
         for permission in access {
+            if let Meaning::Read(path) | Meaning::Write(path) = permission.meaning() {
+                let doubt = crate::typed::path_doubt(path.as_ref());
+                call.machine
+                    .tell_doubts(doubt.map(|doubt| format!("in `{}`, {doubt}", declared::FILE)));
+            }
             consent.add(&tools.directory, access_question(command, permission));
         }
     }
@@ -273,7 +293,7 @@ pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Applied>
     warn_of_faults(call, &kept);
     programs.extend(kept);
 
-    let profile = call.machine.profile()?;
+    let profile = call.machine.profile()?.with_typed(tools.typed.clone());
     // `into_tools` fails during an unfinished merge, whose files must be written in any case.
     let is_stored =
         old.clone().and_then(|old| old.into_tools().ok()).is_some_and(|old| old == tools);

@@ -7,11 +7,11 @@ use access::Permission;
 use eval::{BUILD_FILE, Mode, Root};
 use platform::shell::find_command;
 use protocol::name::Name;
-use run::profile::{ProfileError, Programs, Selection};
+use run::profile::{Owners, ProfileError, Programs, Selection};
 
 use crate::crates::CrateName;
 use crate::machine::{
-    AuthorLink, Call, Event, InstallError, PackageOrigin, Project, Result,
+    AuthorLink, Call, Error, Event, InstallError, PackageOrigin, Project, Result,
     group::choosing::Qualified,
     install::{
         candidates::{Candidate, Candidates, canonical, shorten},
@@ -41,9 +41,18 @@ pub struct InstallRequest {
 pub struct InstallPlan {
     pub(super) installed: Programs,
     pub(super) candidates: Candidates,
+    /// The names that the user has typed, if the commands have other ones.
+    pub(super) typed: Owners,
 }
 
 impl InstallPlan {
+    /// Returns a typed attribute as a command, with the command that its package has.
+    fn typed_command(&self, attribute: &str) -> Option<(Name, Name)> {
+        let (owner, candidate) =
+            self.candidates.iter().find(|(_, candidate)| candidate.from.attribute == attribute)?;
+        Some((candidate.typed_name()?, owner.clone()))
+    }
+
     /// Returns the package of each command, in the order of [`InstallPlan::commands`].
     pub fn selections(&self) -> impl Iterator<Item = &Selection> {
         self.candidates.values().map(|candidate| &candidate.from)
@@ -76,12 +85,22 @@ impl Call {
         let installed = self.machine.profile()?.programs()?;
 
         let call = self.with(|request| request.is_installing = true);
+        if request.attributes.len() > 1 {
+            call.check_requested_names(request)?;
+        }
+
         let mut candidates = Candidates::new();
+        let mut typed = Owners::new();
         for text in &request.attributes {
             let Qualified { group, name: attribute } =
                 self.machine.in_set_or_file(text, request.file.as_deref())?;
             let call = call.in_group(&group);
-            let candidate = call.claim(call.requested_candidate(request, attribute)?)?;
+            let mut candidate = call.claim(call.requested_candidate(request, attribute)?)?;
+            if request.name.is_none() {
+                typed.extend(candidate.typed_name().zip(Some(candidate.name())));
+                call.continue_namesake(&mut candidate, &installed)?;
+            }
+
             let has_group = call.machine.group()?.is_some();
             let name =
                 command_names::choose(request.name.as_ref(), &candidate, &installed, has_group)?;
@@ -98,7 +117,19 @@ impl Call {
                 self.report_hidden_command(&name, attribute, candidates[&name].root())?;
             }
         }
-        Ok(InstallPlan { installed, candidates })
+        Ok(InstallPlan { installed, candidates, typed })
+    }
+
+    /// Lets a candidate replace the installed program that is the same package under another name.
+    fn continue_namesake(&self, candidate: &mut Candidate, installed: &Programs) -> Result<()> {
+        let Candidate { origin, from, .. } = &*candidate;
+        if let Some(old) = installed.get(&candidate.name())
+            && old.from.attribute != from.attribute
+            && self.other_names(origin, &from.attribute)?.contains(&old.from.attribute)
+        {
+            candidate.from.attribute.clone_from(&old.from.attribute);
+        }
+        Ok(())
     }
 
     fn report_hidden_command(&self, name: &Name, attribute: &str, package: &Root) -> Result<()> {
@@ -167,7 +198,7 @@ impl Call {
                 })?,
             }
         }
-        Ok(InstallPlan { installed, candidates })
+        Ok(InstallPlan { installed, candidates, typed: Owners::new() })
     }
 
     /// Adds all packages in an attribute to a plan for [`Call::lend`].
@@ -177,12 +208,20 @@ impl Call {
         project: &Project,
         attribute: &str,
     ) -> Result<()> {
+        self.add_lent(plan, project, attribute)?;
+
+        let bare = self.machine.qualified(attribute)?.map_or(attribute, |qualified| qualified.name);
+        plan.typed.extend(plan.typed_command(bare));
+        Ok(())
+    }
+
+    fn add_lent(&self, plan: &mut InstallPlan, project: &Project, attribute: &str) -> Result<()> {
         if project.file.is_none()
             && let Some(Qualified { group, name }) = self.machine.qualified(attribute)?
         {
             let call = self.in_group(&group);
             call.refresh_once()?;
-            return call.plan_lending(plan, &Project::builtin(), name);
+            return call.add_lent(plan, &Project::builtin(), name);
         }
 
         let project = self.project_for_program(project, attribute)?;
@@ -233,7 +272,12 @@ impl Call {
         is_trusted: bool,
         kept: &Programs,
     ) -> Result<()> {
-        for attribute in attributes.into_iter().cloned() {
+        let attributes = Vec::from_iter(attributes.into_iter().cloned());
+        if attributes.len() > 1 {
+            attributes.iter().try_for_each(|attribute| self.check_name(set, attribute))?;
+        }
+
+        for attribute in attributes {
             let from =
                 Selection { file: self.machine.root_of(set), root: None, attribute, program: None };
             if let PackageOrigin::Group(set) = set {
@@ -255,28 +299,55 @@ impl Call {
         Ok(())
     }
 
+    /// Checks all names first, because the evaluation of one package may build for minutes.
+    fn check_requested_names(&self, request: &InstallRequest) -> Result<()> {
+        for text in &request.attributes {
+            let Qualified { group, name } =
+                self.machine.in_set_or_file(text, request.file.as_deref())?;
+            let is_plain = !CrateName::is_meant(name)
+                && matches!(
+                    PackageName::parse(name, request.file.as_deref())?,
+                    PackageName::Attribute(_)
+                );
+            if !is_plain {
+                continue;
+            }
+
+            let call = self.in_group(&group);
+            let project = Project::from(&request.selection(name)?);
+            let origin = call.resolve(&project, Some(name), Mode::Build);
+            let checked = origin.and_then(|origin| call.check_name(&origin, name));
+            checked.map_err(|error| request.with_advice(name, error))?;
+        }
+        Ok(())
+    }
+
     fn requested_candidate(&self, request: &InstallRequest, attribute: &str) -> Result<Candidate> {
         let from = request.selection(attribute)?;
         let package = PackageName::parse(attribute, request.file.as_deref())?;
         self.choose_program(&Project::from(&from), attribute)?;
 
-        // If the set lacks the package, the user may have meant the project in the current
-        // directory. A path such as `./tool` keeps its own error, whose hint names that project.
-        let may_mean_project = request.file.is_none()
-            && matches!(package, PackageName::Attribute(_))
-            && !attribute.contains('/')
-            && !CrateName::is_meant(attribute)
-            && Path::new(BUILD_FILE).exists();
-        match self.candidate(from, &package) {
-            Err(error) if may_mean_project && error.is_missing() => {
-                Err(InstallError::NotBuiltin(attribute.into()).into())
-            }
-            candidate => candidate,
-        }
+        self.candidate(from, &package).map_err(|error| match package {
+            PackageName::Attribute(_) => request.with_advice(attribute, error),
+            _ => error,
+        })
     }
 }
 
 impl InstallRequest {
+    /// If the set lacks a package, the user may have meant the project in the current directory. A
+    /// path such as `./tool` keeps its own error, whose hint names that project.
+    fn with_advice(&self, attribute: &str, error: Error) -> Error {
+        let may_mean_project = self.file.is_none()
+            && !attribute.contains('/')
+            && !CrateName::is_meant(attribute)
+            && Path::new(BUILD_FILE).exists();
+        if may_mean_project && error.is_missing() {
+            return InstallError::NotBuiltin(attribute.into()).into();
+        }
+        error
+    }
+
     /// Returns the selection that a generation records. Its paths are canonical, and a project is
     /// named by its directory, so that `tool` and `./tool/build.jsonnet` are the same project.
     fn selection(&self, attribute: &str) -> Result<Selection> {

@@ -80,13 +80,17 @@ impl Call {
 
     /// Returns the user's roster with the members of the group.
     pub fn attesters(&self) -> Result<Roster> {
-        Ok(self.offline_client().roster()?)
+        let roster = self.offline_client().roster()?;
+        self.machine.tell_doubts(crate::typed::roster_doubts(&roster));
+        Ok(roster)
     }
 
     /// Returns the user's policy, or else that of the group.
     pub fn chosen_policy(&self) -> Result<Option<serde_json::Value>> {
         let group_policy = self.machine.group()?.map(|group| group.terms().policy.clone());
-        Ok(self.request.policy.clone().or(self.machine.config()?.policy).or(group_policy))
+        let policy = self.request.policy.clone().or(self.machine.config()?.policy).or(group_policy);
+        self.machine.tell_doubts(policy.iter().flat_map(crate::typed::policy_doubts));
+        Ok(policy)
     }
 
     /// Returns the policy that applies, without opening the store.

@@ -18,7 +18,7 @@ impl GroupFiles {
     pub fn set_login(&self, address: &Address, secret: Option<&str>) -> Result<bool> {
         let address = address.to_string();
         if let Some(secret) = secret {
-            check_length(secret, "the secret")?;
+            check_secret(secret, "the secret")?;
             if Logins::default().add(&address, secret, Source::Store).is_none() {
                 return Err(
                     io::Error::other("expected one line with `USER:PASSWORD` or a token").into()
@@ -90,7 +90,7 @@ impl GroupFiles {
 
             let (address, secret) =
                 line.split_once([' ', '\t']).ok_or_else(|| malformed_line(number))?;
-            check_length(secret, &format!("the secret in line {number} of {VARIABLE}"))?;
+            check_secret(secret, &format!("the secret in line {number} of {VARIABLE}"))?;
             normalized(address)
                 .and_then(|address| visit(&address, secret.trim(), Source::Variable))
                 .ok_or_else(|| malformed_line(number))?;
@@ -99,9 +99,16 @@ impl GroupFiles {
     }
 }
 
-fn check_length(secret: &str, subject: &str) -> io::Result<()> {
+fn check_secret(secret: &str, subject: &str) -> io::Result<()> {
     if secret.trim().len() > SECRET_BYTES_MAX {
         return Err(io::Error::other(format!("{subject} is longer than {SECRET_BYTES_MAX} bytes")));
+    }
+
+    // YAML joins lines with a space, and the first host would then get the next one's secret too.
+    if secret.contains("://") {
+        return Err(io::Error::other(format!(
+            "{subject} contains an address; write each address with its secret on a line of its own"
+        )));
     }
     Ok(())
 }

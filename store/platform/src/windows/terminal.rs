@@ -1,15 +1,19 @@
 //! The user's console.
 
 use std::{
-    fs::File,
+    fs::{File, TryLockError},
     io::{self, Write as _},
     os::windows::io::{AsRawHandle as _, RawHandle},
     ptr::null,
+    time::{Duration, Instant},
 };
 
 use windows_sys::Win32::System::Console as api;
 
 use super::checked;
+
+/// The interval at which a process checks whether the question of another one has been answered.
+const TURN_INTERVAL: Duration = Duration::from_millis(20);
 
 pub fn size() -> (usize, usize) {
     let mut screen = Default::default();
@@ -39,7 +43,35 @@ pub(super) fn enable_escapes() {
     }
 }
 
+/// The right to ask a question at the console, which lasts until this value is dropped.
+#[doc(hidden)]
+pub struct Turn {
+    _lock: Option<File>,
+}
+
+/// Waits until no other process has an open question at this console. Returns `None` after
+/// `timeout`.
+#[doc(hidden)]
+pub fn take_turn(timeout: Duration) -> Option<Turn> {
+    // SAFETY: The call takes no argument, and its result serves only as a number.
+    let console = unsafe { api::GetConsoleWindow() } as usize;
+    let path = std::env::temp_dir().join(format!("assize-console-{console}"));
+    let Ok(file) = File::options().create(true).append(true).read(true).open(path) else {
+        return Some(Turn { _lock: None });
+    };
+
+    let start = Instant::now();
+    while let Err(TryLockError::WouldBlock) = file.try_lock() {
+        if start.elapsed() >= timeout {
+            return None;
+        }
+        std::thread::sleep(TURN_INTERVAL);
+    }
+    Some(Turn { _lock: Some(file) })
+}
+
 pub fn ask_secret(prompt: &str, bytes_max: usize) -> io::Result<Vec<u8>> {
+    let _turn = take_turn(Duration::MAX);
     let [input, output] =
         ["CONIN$", "CONOUT$"].map(|name| File::options().read(true).write(true).open(name));
     let input = input?;
