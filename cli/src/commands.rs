@@ -81,9 +81,9 @@ static VERSION: LazyLock<String> = LazyLock::new(|| {
 
 /// A peer-to-peer network that accepts a binary only if builders you chose got the same bytes
 ///
-/// Run a node, fetch what enough builders agree on, publish your own signed builds, and audit
-/// disagreements. The build system underneath executes only WebAssembly, so a package gives the
-/// same bytes on every machine.
+/// Join a group, and install the packages on which its members agree. Each member runs a node, which
+/// builds the packages and votes for the results. The build system executes only WebAssembly, so a
+/// package gives the same bytes on every machine.
 #[derive(clap::Parser, Debug)]
 #[command(
     name = "assize",

@@ -50,7 +50,7 @@ impl InstallArgs {
     }
 }
 
-/// Prints the programs that have changed, and the current generation.
+/// Prints the programs that have changed.
 pub(crate) fn print_switch(context: &Context, switch: &Switch) -> Result<(), CliError> {
     let Switch { generation, before, after } = switch;
     let names: BTreeSet<_> = before.keys().chain(after.keys()).collect();
@@ -80,10 +80,12 @@ pub(crate) fn print_switch(context: &Context, switch: &Switch) -> Result<(), Cli
         )?);
     }
     lines.iter().try_for_each(|line| output::say(line))?;
-    context.tell(&match generation {
-        None => "no programs are installed".into(),
-        Some(number) if lines.is_empty() => format!("nothing to change; at generation {number}"),
-        Some(number) => format!("now at generation {number}"),
-    });
+    if lines.is_empty() {
+        context.tell(if after.is_empty() {
+            "no programs are installed"
+        } else {
+            "nothing to change"
+        });
+    }
     Ok(())
 }

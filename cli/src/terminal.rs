@@ -57,9 +57,8 @@ impl Frontend for Terminal {
                     .into_iter()
                     .for_each(|warning| self.warn_once(warning));
             }
-            Event::GroupChanged { old, new } => {
-                return group::changes(old, new).iter().for_each(|line| self.tell(line));
-            }
+            // `Notice::GroupNews` follows, and also knows the packages.
+            Event::GroupChanged { .. } => return,
             Event::VotesUnavailable { key, name } => {
                 let voter = name.map_or(key.to_string(), ToString::to_string);
                 return self
@@ -168,6 +167,11 @@ impl Frontend for Terminal {
     fn notice(&self, notice: Notice<'_>) {
         // A command that mentions a waiting set may have adopted it a moment before.
         static TOLD: Mutex<BTreeSet<protocol::id::NarHash>> = Mutex::new(BTreeSet::new());
+        if let Notice::GroupNews { updates, .. } = notice
+            && let Ok(mut told) = TOLD.lock()
+        {
+            told.extend(updates.iter().map(|update| update.nar));
+        }
         if let Notice::SetUpdate(update) = notice
             && TOLD.lock().is_ok_and(|mut told| !told.insert(update.nar))
         {

@@ -4,7 +4,7 @@ use node::{
     machine::{Call, Standing},
     sync::{HeldSet, MissingApprovals, Outstanding},
 };
-use protocol::plain::escape_line;
+use protocol::{key::AttesterKey, plain::escape_line};
 use trust::{
     group::Document,
     policy::{Policy, Rule},
@@ -31,6 +31,15 @@ pub fn request(current: &Document) -> String {
     format!("version {number} of the group changes who decides, and needs your approval; {REVIEW}")
 }
 
+/// Like [`request`], for a member with these keys, whom the change may remove.
+#[doc(hidden)]
+pub fn request_to(own: &[AttesterKey], current: &Document) -> String {
+    if current.member(own).is_some() {
+        return request(current);
+    }
+    format!("the admins have removed you from `{}`; {REVIEW}", current.terms().name)
+}
+
 /// Returns a warning if a member must approve a change, or if a user gets nothing until they agree.
 pub fn warning(Standing { document, trust, .. }: &Standing) -> Option<String> {
     let agreed = trust.agreed()?;
@@ -42,8 +51,8 @@ pub fn warning(Standing { document, trust, .. }: &Standing) -> Option<String> {
         ));
     }
 
-    let is_agreed_member = trust.own().is_some_and(|own| agreed.member(&[*own]).is_some());
-    if is_agreed_member { Some(request(document)) } else { None }
+    let own = [*trust.own()?];
+    agreed.member(&own).map(|_| request_to(&own, document))
 }
 
 /// Something that the group's users wait for.

@@ -22,7 +22,7 @@ pub fn lines(basis: &Basis) -> Vec<String> {
             output::count(hidden, "more file")
         ));
     }
-    lines.extend(prebuilt::lines(&basis.prebuilt));
+    lines.extend(prebuilt::summary(&basis.prebuilt));
     lines.extend(basis.uncompiled.iter().map(uncompiled));
     lines
 }

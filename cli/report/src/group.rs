@@ -1,5 +1,8 @@
 //! Describes a group: its document, its changes, and the state of its members and mirrors.
 
+#[doc(hidden)]
+pub mod plain;
+
 use std::{collections::BTreeSet, fmt};
 
 use node::{
@@ -30,6 +33,10 @@ use crate::{
 
 /// Time before its expiry from which commands warn about a document, in seconds.
 const EXPIRY_WARNING: u64 = 14 * 86_400;
+
+/// The time for which `assize group draft` makes a version valid, in seconds.
+const USUAL_LIFE: u64 = 365 * 86_400;
+const WEEK: u64 = 7 * 86_400;
 
 /// The keys that decide who votes, and what each package name means.
 #[derive(Clone, Serialize)]
@@ -73,6 +80,16 @@ pub fn facts(document: &Document) -> Vec<String> {
     lines
 }
 
+/// Returns a line for the key of each admin and each member.
+#[doc(hidden)]
+pub fn keys(document: &Document) -> Vec<String> {
+    let admins = document.terms().admins.iter().map(|key| format!("admin     {key}"));
+    let members = document.members().iter();
+    let members =
+        members.map(|(name, member)| format!("member    {}", policy::attester(name, member)));
+    admins.chain(members).collect()
+}
+
 fn set_line(set: &PackageSet) -> String {
     let state = if set.from > node::attest::now() { "waiting until" } else { "since" };
     let packages = count(set.count(), "package");
@@ -96,13 +113,7 @@ fn settings(document: &Document) -> Vec<String> {
         format!("changes   need {} of {}", terms.threshold, count(terms.admins.len(), "admin")),
     ];
 
-    lines.extend(terms.admins.iter().map(|key| format!("admin     {key}")));
-    lines.extend(
-        document
-            .members()
-            .iter()
-            .map(|(name, attester)| format!("member    {}", policy::attester(name, attester))),
-    );
+    lines.extend(keys(document));
     lines.extend(rules(document).iter().map(|rule| format!("policy    {rule}")));
     lines.extend(terms.mirrors.iter().map(|url| format!("mirror    {url}")));
     lines.extend(terms.peers.iter().map(|ticket| peer_line(ticket)));
@@ -158,20 +169,55 @@ pub fn changes(old: &Document, new: &Document) -> Vec<String> {
 /// Returns the facts of `this` version that the `other` one lacks, each after `sign`.
 fn only_in(sign: char, this: &Document, other: &Document) -> Vec<String> {
     let [mut lines, known] = [this, other].map(settings);
-    // The order of a policy's parts decides which one applies, so a changed policy is shown whole.
-    let is_same_policy = rules(this) == rules(other);
-    lines.retain(|line| !known.contains(line) || !is_same_policy && line.starts_with("policy"));
+    // The order of a policy's parts decides which one applies, so they are shown together.
+    let [parts, other_parts] = [this, other].map(|version| {
+        Vec::from_iter(rules(version).into_iter().filter(|rule| rule.starts_with("for ")))
+    });
+    let is_reordered = |line: &String| parts != other_parts && line.starts_with("policy    for ");
+    lines.retain(|line| !known.contains(line) || is_reordered(line));
 
     let sets = this.terms().packages.iter().filter(|set| !other.terms().packages.contains(set));
     lines.extend(sets.map(set_line));
     Vec::from_iter(lines.iter().map(|line| format!("{sign} {line}")))
 }
 
+/// Lists what an admin signs: each changed key and rule, but no hash or number that changes anyway.
+/// The caller describes the package sets.
+#[doc(hidden)]
+pub fn signed_changes(old: Option<&Document>, new: &Document) -> Vec<String> {
+    let mut lines = old.map_or_else(|| facts(new), |old| changes(old, new));
+    let is_routine = |line: &String| {
+        let fact = line.trim_start_matches(['-', '+', ' ']);
+        let keeps_name = old.is_some_and(|old| old.terms().name == new.terms().name);
+        // A draft that runs out early, or never, would otherwise be signed unseen.
+        let has_usual_life = new.terms().expires.abs_diff(node::attest::now() + USUAL_LIFE) < WEEK;
+        fact.starts_with("group ") && keeps_name && has_usual_life
+    };
+    lines.retain(|line| !is_routine(line));
+    lines.into_iter().map(without_long_names).collect()
+}
+
+/// Shortens the line of a node to its address, and that of a set to its size and its date.
+fn without_long_names(line: String) -> String {
+    if let Some((start, rest)) = line.split_once("peer      peer:")
+        && let Some((_, address)) = rest.split_once("  ")
+    {
+        return format!("{start}node      {address}");
+    }
+    if let Some((start, rest)) = line.split_once(" in the set nar:")
+        && let Some((_, date)) = rest.split_once(',')
+    {
+        return format!("{start},{date}");
+    }
+    line
+}
+
 /// Lists the members and the parts of the policy that differ between two versions.
 #[doc(hidden)]
 pub fn rule_changes(OpenChange { agreed, current, .. }: &OpenChange) -> Vec<String> {
     let mut lines = changes(agreed, current);
-    lines.retain(|line| ["member", "policy"].iter().any(|fact| line[2..].starts_with(fact)));
+    let deciding = ["admin", "changes", "member", "policy"];
+    lines.retain(|line| deciding.iter().any(|fact| line[2..].starts_with(fact)));
     lines
 }
 
@@ -302,7 +348,7 @@ fn member_warnings(standing: &Standing) -> Vec<String> {
 
     for (names, text) in [
         (list(unheard), "members whose votes have not arrived yet"),
-        (list(stale), "stale members, whose votes do not count"),
+        (list(stale), "members who have been silent for so long that their votes do not count"),
         (list(names_in(&members, MemberState::Ineligible)), "members that can no longer vote"),
     ] {
         if !names.is_empty() {

@@ -90,6 +90,16 @@ pub fn peer_labels(machine: &Machine) -> impl Fn(&str) -> String + use<> {
     }
 }
 
+/// Replaces a node's id at the start of a sentence by words such as `ann's node`.
+#[doc(hidden)]
+pub fn with_owner(machine: &Machine, sentence: &str) -> String {
+    let Some((id, rest)) = sentence.split_once(' ') else { return sentence.into() };
+    match peer_labels(machine)(id).split_once(' ') {
+        Some((owner, _)) => format!("{owner}'s node {rest}"),
+        None => sentence.into(),
+    }
+}
+
 /// Returns a human-readable summary of what this store exposes to other nodes.
 pub fn shared(machine: &Machine) -> Result<String, CliError> {
     let count = store::count_shared_actions(machine.home()).map_err(store::LookupError::from)?;

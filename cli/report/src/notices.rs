@@ -219,8 +219,32 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
             warning(format!("{voter} has signed a false index, so their whole feed is used"))
         }
         Notice::FalseEntry(entry) => risk(crate::conditions::false_entry(entry).text),
-        Notice::SetUpdate(update) => {
-            return crate::updates::describe(update).into_iter().map(note).collect();
+        Notice::SetUpdate(update) => note(crate::updates::clauses(update).join("; ")),
+        Notice::GroupNews { old, new, updates } => {
+            let mut clauses = crate::group::plain::changes(old, new);
+            clauses.extend(updates.iter().flat_map(crate::updates::clauses));
+            if clauses.is_empty() {
+                return Vec::new();
+            }
+            note(format!("{}: {}", new.terms().name, clauses.join("; ")))
+        }
+        Notice::Offline { answered_at: None } => warning("you are offline"),
+        Notice::Offline { answered_at: Some(time) } => warning(format!(
+            "you are offline, so this uses the votes as of {}",
+            packages::ago(*time)
+        )),
+        Notice::HidesCommands { names, is_effective } => {
+            let names =
+                crate::group::plain::enumeration(names.iter().map(|name| format!("`{name}`")));
+            if *is_effective {
+                warning(format!(
+                    "{names} hide your native commands, also in scripts; in an open shell, run `hash -r`"
+                ))
+            } else {
+                note(format!(
+                    "note: you also have {names} as native commands; the first on your PATH runs"
+                ))
+            }
         }
         Notice::HeldSet(held) => risk(format!(
             "you keep the earlier package set, because {}",
@@ -307,7 +331,9 @@ fn hidden_command(hidden: &HiddenCommand<'_>) -> Vec<Message> {
 pub fn build_reason(reason: &BuildReason) -> String {
     match reason {
         BuildReason::NoGroup => "you have joined no group that could supply the result".into(),
-        BuildReason::Unaccepted { step, verdict } => format!("`{step}` is {verdict}"),
+        BuildReason::Unaccepted { step, verdict } => {
+            format!("`{step}` {}", crate::verdict::predicate(verdict))
+        }
         BuildReason::Undelivered(cause) => cause.to_string(),
     }
 }
@@ -316,8 +342,10 @@ pub fn build_reason(reason: &BuildReason) -> String {
 pub fn behind(Lag { attribute, version, blocker, urgency }: &Lag) -> String {
     let version = version.as_ref().map(|version| format!(" {version}")).unwrap_or_default();
     let reason = match blocker {
-        Blocker::Results => "too few members have signed a result for it".into(),
-        Blocker::Votes { step, verdict } => format!("`{step}` is {verdict}"),
+        Blocker::Results => "too few members have built it".into(),
+        Blocker::Votes { step, verdict } => {
+            format!("`{step}` {}", crate::verdict::predicate(verdict))
+        }
         Blocker::Failure(members) => {
             format!("its build has failed for {}", output::list(members))
         }

@@ -10,7 +10,7 @@ pub fn describe(roles: &Roles) -> Vec<String> {
     let packages = output::count(roles.group.packages(u64::MAX).count(), "package");
     let builds = match &roles.member {
         Some(member) if roles.builds => {
-            format!("{packages} as {member}, at a low priority and within the `watch` settings")
+            format!("{packages} as {member}, at a low priority")
         }
         Some(_) => "nothing, because of `attest` or `watch.secondsPerDay`".into(),
         None => "nothing; to become a member, send an admin the key from `assize key show`".into(),
@@ -18,11 +18,11 @@ pub fn describe(roles: &Roles) -> Vec<String> {
     let size = output::bytes(roles.seed_bytes);
     let keeps = match roles {
         Roles { seeds: true, .. } => {
-            format!("the group's archives, and evicts those of old sets beyond {size}")
+            format!("the group's packages for its users, and old ones up to {size}")
         }
         Roles { is_size_stated: true, .. } => "only what you use or build".into(),
         Roles { .. } => format!(
-            "only what you use or build; once it is reachable, also the group's archives up to {size}"
+            "only what you use or build; once it is reachable, also the group's packages up to {size}"
         ),
     };
     let mut lines = vec![

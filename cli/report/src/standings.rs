@@ -42,7 +42,7 @@ impl BuilderStanding {
             Self { ineligible: Some(reason), .. } => Line::styled(Style::Error, "✘ cannot vote")
                 .and(format!(": {}", describe_ineligibility(reason))),
             Self { wrong: wrong @ 1.., .. } => Line::styled(Style::Error, "✘ wrong")
-                .and(format!(": this machine has proved {wrong} of its builds wrong")),
+                .and(format!(": this machine has proved {wrong} of their builds wrong")),
             Self { outvoted: outvoted @ 1.., .. } => Line::styled(Style::Busy, "! outvoted")
                 .and(format!(": more builders contradict {}", count(*outvoted, "result"))),
             Self { .. } => return None,

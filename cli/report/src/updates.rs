@@ -12,7 +12,10 @@ use trust::{
     policy::Policy,
 };
 
-use crate::output::{self, count, list};
+use crate::{
+    group::plain::{clause, enumeration},
+    output::{self, count, list},
+};
 
 /// Maximum number of changed files that are named.
 const FILES_MAX: usize = 20;
@@ -56,7 +59,34 @@ pub fn describe(update: &SetUpdate) -> Vec<String> {
     [heading].into_iter().chain(lines.iter().map(|line| format!("  {line}"))).collect()
 }
 
+/// Returns the clauses that tell a user about an update, such as `lua and xz are new`.
+#[doc(hidden)]
+pub fn clauses(update: &SetUpdate) -> Vec<String> {
+    let with =
+        |kind: ChangeKind| update.packages.iter().filter(move |package| package.change == kind);
+    let names = |kind| Vec::from_iter(with(kind).map(|package| package.name.as_str()));
+
+    let mut clauses = Vec::new();
+    clauses.extend(clause(&names(ChangeKind::Added), ["is new", "are new"]));
+    clauses.extend(clause(&names(ChangeKind::Removed), ["is dropped", "are dropped"]));
+    if with(ChangeKind::Changed).next().is_some() {
+        clauses.push(enumeration(with(ChangeKind::Changed).map(package)));
+    }
+    if clauses.is_empty() {
+        clauses.push("the packages get new sources".into());
+    }
+
+    if let Some(time) = update.waits_until {
+        clauses[0].insert_str(0, &format!("from {}, ", output::time(time)));
+    }
+    clauses
+}
+
 fn sources(SourceChanges { before, after, files, .. }: &SourceChanges) -> [String; 2] {
+    // The built-in set lacks its manuals, so a copy of it differs in all of those.
+    let mut files = Vec::from_iter(files);
+    files.sort_by_key(|file| file.ends_with(".md"));
+
     let mut names = list(files.iter().take(FILES_MAX));
     if files.len() > FILES_MAX {
         names += &format!(", and {} more", files.len() - FILES_MAX);

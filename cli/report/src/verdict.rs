@@ -24,7 +24,7 @@ use crate::{
     checkout,
     exit::Code,
     output::{self, Line, Style},
-    packages::ago,
+    packages::{ago, builders},
     statements::describe_invalidation,
 };
 
@@ -65,7 +65,11 @@ pub fn summary(name: &str, verdict: &Verdict) -> (Style, &'static str, String) {
 fn missing_votes(verdict: &Verdict) -> Option<String> {
     let Reasoning { sides, missing, rule, .. } = &verdict.reasoning;
     let RuleDetails::AtLeast { have, need, distinct, of } = &rule.is else { return None };
-    let [side] = &sides[..] else { return None };
+    let voters = match &sides[..] {
+        [] => Vec::new(),
+        [side] => Vec::from_iter(side.votes.iter().map(|vote| &vote.voter)),
+        _ => return None,
+    };
     let missing = &Vec::from_iter(
         missing.iter().filter(|name| of.iter().any(|part| part.rule == name.as_str())).cloned(),
     );
@@ -80,7 +84,7 @@ fn missing_votes(verdict: &Verdict) -> Option<String> {
     });
     // A remark in brackets says that this is not the group's current rule.
     let has_remark = rule.rule.ends_with(')');
-    if verdict.outcome != Outcome::Pending
+    if !matches!(verdict.outcome, Outcome::Pending | Outcome::Untrusted)
         || !is_plain
         || has_remark
         || !distinct.is_empty()
@@ -89,16 +93,44 @@ fn missing_votes(verdict: &Verdict) -> Option<String> {
         return None;
     }
 
-    let builders = output::list(side.votes.iter().map(|vote| &vote.voter));
-    let verb = if side.votes.len() == 1 { "has" } else { "have" };
-    let others = if lacking == missing.len() {
-        output::list(missing)
+    Some(progress(&voters, &Vec::from_iter(missing), lacking))
+}
+
+/// Says who has built something, and that `lacking` of the `missing` builders must still do so.
+#[doc(hidden)]
+pub fn progress(voters: &[&Name], missing: &[&Name], lacking: usize) -> String {
+    let built = match voters {
+        [] => "nobody has built it yet".into(),
+        [_] => format!("{} has built it", builders(voters.iter().copied())),
+        _ => format!("{} have built it", builders(voters.iter().copied())),
+    };
+    let awaited = if lacking >= missing.len() {
+        builders(missing.iter().copied())
     } else if lacking == 1 {
-        Vec::from_iter(missing.iter().map(Name::as_str)).join(" or ")
+        Vec::from_iter(missing.iter().map(|name| builders([*name]))).join(" or ")
     } else {
         format!("{lacking} of {}", output::list(missing))
     };
-    Some(format!("pending: {builders} {verb} built it; {others} must agree"))
+    format!("{built}; waiting for {awaited}")
+}
+
+/// Describes the step of a package that has the fewest votes, if all its `steps` only lack votes.
+#[doc(hidden)]
+pub fn slowest_step<'v>(steps: impl IntoIterator<Item = &'v Verdict>) -> Option<String> {
+    let with_votes = |verdict: &Verdict| {
+        let votes = verdict.reasoning.sides.first().map_or(0, |side| side.votes.len());
+        Some((votes, missing_votes(verdict)?))
+    };
+    let all: Option<Vec<_>> = steps.into_iter().map(with_votes).collect();
+    all?.into_iter().min().map(|(_, text)| text)
+}
+
+/// Returns the rest of a sentence that begins with the name of a step.
+pub(crate) fn predicate(verdict: &Verdict) -> String {
+    match missing_votes(verdict) {
+        Some(text) => format!("lacks votes: {text}"),
+        None => format!("is {verdict}"),
+    }
 }
 
 /// Names the untracked or changed files of a checkout, if there are any.
@@ -130,6 +162,7 @@ pub fn explain_beside_own_build(
         (Style::Good, _, word) if reasoning.alarm => {
             Line::styled(Style::Busy, format!("{word}, with dissent"))
         }
+        (style, ..) if *outcome == Outcome::Untrusted => Line::styled(style, "without votes"),
         (style, _, word) => Line::styled(style, word),
     };
     let mut lines = vec![
@@ -272,18 +305,16 @@ fn describe_side(side: &Side) -> Line {
 
 fn describe_vote(vote: &Vote) -> String {
     let proof = match vote.execution_proof {
-        ProofStatus::Absent => "no execution proof",
-        ProofStatus::Unchecked => "execution proof not checked",
-        ProofStatus::Known => "execution proof not checked, but earlier ones were correct",
-        ProofStatus::Verified => "execution proof verified",
-        ProofStatus::Wrong => "WRONG execution proof",
+        ProofStatus::Absent => "  no execution proof",
+        // This is the usual case, because only a build on this machine can check a proof.
+        ProofStatus::Unchecked => "",
+        ProofStatus::Known => "  earlier execution proofs were correct",
+        ProofStatus::Verified => "  execution proof verified",
+        ProofStatus::Wrong => "  WRONG execution proof",
     };
     let platform = &vote.platform;
     let place = vote.seq.map_or_else(|| "built here".into(), |seq| format!("entry {seq}"));
-    format!(
-        "{}  {} {} {}  {proof}  {place}",
-        vote.voter, platform.engine, platform.arch, platform.os
-    )
+    format!("{}  {} {} {}{proof}  {place}", vote.voter, platform.engine, platform.arch, platform.os)
 }
 
 /// Returns the best next step for the user, if any.

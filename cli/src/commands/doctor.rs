@@ -321,11 +321,12 @@ fn clients() -> [Check; 5] {
             "fetches `crate:…`",
             node::fetch::release::crates_template().is_none().then_some(for_crates),
         ),
-        client(
-            "go",
-            "fetches `go:…`",
-            Some("install Go if you build programs that use Go modules"),
-        ),
+        match node::shell::find_command("go") {
+            None if !std::path::Path::new("go.mod").exists() => {
+                Check::good("go", "not found; only programs with Go modules need it")
+            }
+            _ => client("go", "fetches `go:…`", Some("install Go")),
+        },
         client("git", "lists the files of a checkout", Some("install Git if you build checkouts")),
     ]
 }

@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use node::machine::build::signed_fetches::Awaited;
 use node::{
     ignored::Gap,
     machine::{Call, FetchPlan, FetchRequest, own_vote::needs_own_vote},
@@ -34,10 +35,7 @@ use crate::{
     targets::Targets,
 };
 
-const OUTSIDER_WAITS: &str = "waiting for more votes; members build on their own schedule, because only a member can request a build";
-
-const MEMBER_WAITS: &str =
-    "waiting for more votes, and asking the rebuilders that trust this machine for them";
+const MEMBER_WAITS: &str = "asking the builders that trust this machine for their votes";
 
 /// Download outputs that enough trusted builders agree on
 ///
@@ -106,7 +104,7 @@ impl Fetch {
         let outputs = plan.accepted().map_err(|error| self.with_hint(error.into(), &plan))?;
 
         let bytes = substitute::total(&plan.download);
-        if !plan.download.is_empty() {
+        if !plan.download.is_empty() && (self.dry_run || group.is_none()) {
             context.tell(&format!(
                 "{} to download, {}",
                 output::count(plan.download.len(), "archive"),
@@ -139,10 +137,14 @@ impl Fetch {
         let wait = Duration::from_secs(self.wait.unwrap_or(0).into());
         let begun = Instant::now();
         call.await_urgent_set(&project, wait)?;
-        let tell_missing = |missing: &[String]| {
-            let names = output::list(missing.iter().map(|name| escape_line(name)));
-            context.tell(&format!("too few members have built {names} yet"));
-            context.tell(OUTSIDER_WAITS);
+        let tell_missing = |awaited: &[Awaited]| {
+            for Awaited { package, builders, missing, .. } in
+                awaited.iter().take(VERDICTS_SHOWN_MAX)
+            {
+                let [builders, missing] = [builders, missing].map(Vec::from_iter);
+                let progress = verdict::progress(&builders, &missing, 1);
+                context.tell(&waiting_line(package, &progress));
+            }
         };
         if !needs_graph
             && let Some(plan) = call.plan_signed_fetch(
@@ -166,8 +168,10 @@ impl Fetch {
         let is_outsider =
             context.machine.group()?.is_some_and(|group| group.member(&own).is_none());
         Ok(call.plan_fetch_of(store, &project, attributes, request, |plan| {
-            explain(context, plan);
-            context.tell(if is_outsider { OUTSIDER_WAITS } else { MEMBER_WAITS });
+            self.explain(context, plan);
+            if !is_outsider {
+                context.tell(MEMBER_WAITS);
+            }
         })?)
     }
 
@@ -187,10 +191,46 @@ impl Fetch {
         }
     }
 
+    /// Prints the verdicts. If any output is not accepted yet, the accepted outputs are omitted.
+    fn explain(&self, context: &Context, plan: &FetchPlan) {
+        match self.summary(plan) {
+            Some(line) => context.tell(&line),
+            None => print_verdicts(context, plan),
+        }
+
+        if plan.has_unaccepted_build {
+            context.tell(
+                "note: built here, but that does not replace the votes that the policy needs",
+            );
+        }
+        for note in checkout::describe(&plan.uncommitted) {
+            context.tell(&format!("note: {note}"));
+        }
+        plan.unaccepted.iter().flat_map(provenance::gaps).for_each(|gap| context.tell(&gap));
+        provenance::describe(&plan.sources).iter().for_each(|line| context.tell(line));
+    }
+
+    /// Returns one line for the user's packages, if their steps only lack votes. `--dry-run` asks for
+    /// the steps.
+    fn summary(&self, plan: &FetchPlan) -> Option<String> {
+        let names_packages = !self.targets.is_empty()
+            && self.targets.iter().all(|target| !target.starts_with("act:") && target != ".");
+        if self.dry_run || !names_packages {
+            return None;
+        }
+
+        let (accepted, open): (Vec<_>, Vec<_>) =
+            plan.lines.iter().partition(|(_, verdict)| verdict.as_ref().is_none_or(is_accepted));
+        let progress = verdict::slowest_step(open.iter().flat_map(|(_, verdict)| verdict))?;
+        let waiting =
+            self.targets.iter().filter(|target| accepted.iter().all(|(name, _)| name != *target));
+        Some(waiting_line(&output::list(waiting), &progress))
+    }
+
     /// Prints the verdicts. With `--dry-run --json`, prints the whole plan on stdout instead.
     fn print_plan(&self, context: &Context, plan: &FetchPlan) -> Result<(), CliError> {
         if !(self.dry_run && context.json) {
-            explain(context, plan);
+            self.explain(context, plan);
             return Ok(());
         }
         let lines: Vec<_> = plan
@@ -210,11 +250,17 @@ fn lacks_own_vote(plan: &FetchPlan) -> bool {
     plan.lines.iter().filter_map(|(_, verdict)| verdict.as_ref()).any(needs_own_vote)
 }
 
-/// Prints the verdicts. If any output is not accepted yet, the accepted outputs are omitted.
-fn explain(context: &Context, plan: &FetchPlan) {
+fn is_accepted(verdict: &Verdict) -> bool {
+    matches!(verdict.outcome, Outcome::Accepted { .. })
+}
+
+fn waiting_line(packages: &str, progress: &str) -> String {
+    format!("{} {}: {progress}", Style::Busy.paint("·"), escape_line(packages))
+}
+
+fn print_verdicts(context: &Context, plan: &FetchPlan) {
     let needed = |verdict: &Option<Verdict>| {
-        plan.outputs.is_some()
-            || !matches!(verdict, Some(Verdict { outcome: Outcome::Accepted { .. }, .. }))
+        plan.outputs.is_some() || !verdict.as_ref().is_some_and(is_accepted)
     };
     let lines: Vec<_> = plan.lines.iter().filter(|(_, verdict)| needed(verdict)).collect();
     for (name, verdict) in lines.iter().take(VERDICTS_SHOWN_MAX) {
@@ -227,12 +273,4 @@ fn explain(context: &Context, plan: &FetchPlan) {
     if lines.len() > VERDICTS_SHOWN_MAX {
         context.tell(&format!("and {} more", lines.len() - VERDICTS_SHOWN_MAX));
     }
-    if plan.has_unaccepted_build {
-        context.tell("note: built here, but that does not replace the votes that the policy needs");
-    }
-    for note in checkout::describe(&plan.uncommitted) {
-        context.tell(&format!("note: {note}"));
-    }
-    plan.unaccepted.iter().flat_map(provenance::gaps).for_each(|gap| context.tell(&gap));
-    provenance::describe(&plan.sources).iter().for_each(|line| context.tell(line));
 }

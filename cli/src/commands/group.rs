@@ -247,10 +247,8 @@ fn review_draft(
 ) -> Result<(), CliError> {
     let call = context.call();
     let listed = call.with_lists(document);
-    let mut lines = match previous {
-        Some(old) => group::changes(&call.with_lists(old), &listed),
-        None => group::facts(&listed),
-    };
+    let mut lines =
+        group::signed_changes(previous.map(|old| call.with_lists(old)).as_ref(), &listed);
 
     for update in updates::review(&context.call(), previous, document)? {
         lines.extend(describe(&update));

@@ -14,7 +14,7 @@ use node::{
     sync::Depth,
 };
 use platform::paths::Real as _;
-use protocol::name::Name;
+use protocol::{name::Name, plain::escape_line};
 use report::{exit::CliError, output::hint};
 
 use crate::{
@@ -81,7 +81,15 @@ impl Install {
         drop(store);
 
         let options = installing.approve(context, &plan)?;
-        print_switch(context, &call.install(plan, &options)?)?;
+        let unbuilt = call.not_built_by_group(&plan);
+        let switch = call.install(plan, &options).map_err(|error| {
+            let notes = unbuilt
+                .iter()
+                .map(|name| format!("the group does not build `{}`", escape_line(name)));
+            let outcome = (names.len() > 1).then(|| "nothing was installed".into());
+            notes.chain(outcome).fold(CliError::from(error), CliError::detail)
+        })?;
+        print_switch(context, &switch)?;
 
         let profile = context.machine.profile()?;
         let mut further = profile.owners(node::profile::CURRENT)?;

@@ -45,6 +45,20 @@ pub(crate) struct Join {
     /// Agree without being asked
     #[arg(short, long)]
     yes: bool,
+
+    /// Before the question, also show all keys, addresses and hashes
+    #[arg(short, long)]
+    verbose: bool,
+}
+
+/// The amount of facts that a user sees before they join.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Detail {
+    /// The link names one document, so its keys would tell the user nothing.
+    Names,
+    /// The user vouches for the keys, as a founder does.
+    Keys,
+    Everything,
 }
 
 impl Join {
@@ -56,7 +70,7 @@ impl Join {
         };
         let group = match known {
             Some(group) => agree(&context.in_group(&group), self.yes).map(|()| group)?,
-            None => join(context, self.group.as_deref().unwrap_or_default(), self.yes)?,
+            None => self.join(context)?,
         };
 
         let context = &context.in_group(&group);
@@ -75,36 +89,38 @@ impl Join {
         }
         Ok(ExitCode::SUCCESS)
     }
-}
 
-/// Joins the group of a link or a file. Returns that group.
-fn join(context: &Context, text: &str, yes: bool) -> Result<Group, CliError> {
-    let joining = plan_argument(context, text)?;
-    let plan = &joining.plan;
-    let known = joining.group.as_ref().map(|group| context.machine.in_group(group));
+    /// Joins the group of a link or a file. Returns that group.
+    fn join(&self, context: &Context) -> Result<Group, CliError> {
+        let text = self.group.as_deref().unwrap_or_default();
+        let joining = plan_argument(context, text)?;
+        let plan = &joining.plan;
+        let known = joining.group.as_ref().map(|group| context.machine.in_group(group));
 
-    // Typing a link is consent, but a person should see it if the link changes who decides.
-    if let Some(machine) = &known
-        && let Some(change) = machine.group_files().change_to(plan.chosen())?
-        && can_ask(context.json)
-    {
-        review_change(context, &change, yes)?;
-    }
-
-    let old = known.map(|machine| machine.group()).transpose()?.flatten();
-    let new = plan.document().clone();
-    if plan.is_new() {
-        consent(context, plan, joining.group.is_none(), yes)?;
-    }
-    let group = context.call().join_any(joining)?;
-
-    if let Some(old) = &old {
-        for line in group::changes(old, &new) {
-            context.tell(&line);
+        // Typing a link is consent, but a person should see it if the link changes who decides.
+        if let Some(machine) = &known
+            && let Some(change) = machine.group_files().change_to(plan.chosen())?
+            && can_ask(context.json)
+        {
+            review_change(context, &change, self.yes)?;
         }
+
+        let old = known.map(|machine| machine.group()).transpose()?.flatten();
+        let new = plan.document().clone();
+        if plan.is_new() {
+            let detail = match (self.verbose, Address::is_meant(text)) {
+                (true, _) => Detail::Everything,
+                (false, true) => Detail::Names,
+                // No hash in a link vouches for a file.
+                (false, false) => Detail::Keys,
+            };
+            consent(context, plan, joining.group.is_none(), detail, self.yes)?;
+        }
+        let group = context.call().join_any(joining)?;
+
+        node::machine::group::updates::tell(&context.call().in_group(&group), old.as_ref(), &new)?;
+        Ok(group)
     }
-    node::machine::group::updates::tell(&context.call().in_group(&group), old.as_ref(), &new)?;
-    Ok(group)
 }
 
 /// Reads the group that a link or a file names. Explains the likely mistake for any other text.
@@ -221,17 +237,24 @@ pub(super) fn consent(
     context: &Context,
     plan: &JoinPlan,
     is_further: bool,
+    detail: Detail,
     yes: bool,
 ) -> Result<(), CliError> {
-    // A catalogue is not downloaded before the user has agreed.
-    let mut lines = group::facts(&context.call().within_store().with_lists(plan.document()));
+    let mut lines = match detail {
+        Detail::Names => Vec::new(),
+        Detail::Keys => group::keys(plan.document()),
+        // A catalogue is not downloaded before the user has agreed.
+        Detail::Everything => {
+            group::facts(&context.call().within_store().with_lists(plan.document()))
+        }
+    };
+    lines.extend(group::plain::introduction(plan.document(), &plan.policy));
     if !plan.chosen().has_same_rule(plan.document()) {
         lines.extend(group::agreed_rule(plan.chosen()));
     }
     if plan.has_own_policy {
         lines.push("Your own policy replaces that of the group.".into());
     }
-    lines.extend(group::exposure(plan.document(), &plan.policy));
     if is_further {
         lines.push("This adds a further group, which is used only where you name it.".into());
         if plan.document().member(&context.machine.keys().attesters()?).is_some() {

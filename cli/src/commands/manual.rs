@@ -20,42 +20,42 @@ use report::{
 use super::Cli;
 use crate::context::Context;
 
-/// The groups in the list of commands.
-const GROUPS: [(&str, &[&str]); 7] = [
-    (
-        "Program",
-        &[
-            "run",
-            "install",
-            "search",
-            "info",
-            "list",
-            "outdated",
-            "advisories",
-            "sbom",
-            "upgrade",
-            "allow",
-            "remove",
-            "rollback",
-            "generations",
-            "use",
-            "hook",
-            "shell",
-        ],
-    ),
-    ("Package", &["build", "fetch", "init", "port", "add", "update", "bootstrap"]),
-    ("Inspection", &["eval", "show", "log", "status"]),
-    ("Release", &["publish", "release", "verify", "site"]),
-    ("Trust", &["why", "who-can-fool-me", "trust", "policy", "attest", "audit", "watch", "key"]),
-    ("Network", &["join", "group", "push", "node", "peer", "dashboard"]),
-    ("Other", &["demo", "store", "nar", "doctor", "completions", "man"]),
+/// A heading in a list of commands, with the names below it.
+type Listed = (&'static str, &'static [&'static str]);
+
+/// The groups in the list of all commands.
+#[rustfmt::skip]
+const GROUPS: [Listed; 4] = [
+    ("User", &[
+        "demo", "join", "search", "info", "install", "list", "outdated", "upgrade", "remove",
+        "rollback", "allow", "run", "shell", "use", "hook", "fetch", "why", "advisories", "doctor",
+    ]),
+    ("Member and admin", &["group", "node", "dashboard", "audit", "key", "push"]),
+    ("Author", &["init", "build", "log", "add", "update", "verify", "publish", "release", "sbom"]),
+    ("Expert", &[
+        "who-can-fool-me", "trust", "policy", "peer", "attest", "watch", "port", "bootstrap", "site",
+        "eval", "show", "status", "generations", "store", "nar", "completions", "man",
+    ]),
 ];
 
 /// The commands that `assize --help` lists, in the order in which a newcomer needs them.
-const EVERYDAY: [(&str, &[&str]); 3] = [
-    ("Network", &["demo", "join", "group", "node", "fetch", "why", "audit"]),
-    ("Program", &["search", "install", "run", "upgrade", "use"]),
-    ("Package", &["init", "build", "verify"]),
+const EVERYDAY: [Listed; 3] = [
+    ("User", &["demo", "join", "search", "install", "upgrade", "use", "fetch", "why"]),
+    ("Member and admin", &["group", "node", "dashboard", "audit"]),
+    ("Author", &["init", "build", "verify"]),
+];
+
+/// The subcommands of everyday commands, with those for experts apart.
+const SUBCOMMANDS: [(&str, [Listed; 2]); 3] = [
+    (
+        "group",
+        [
+            ("Everyday", &["show", "start", "change", "leave"]),
+            ("Expert", &["draft", "sign", "build", "workflow", "login"]),
+        ],
+    ),
+    ("node", [("Everyday", &["start", "status", "stop"]), ("Expert", &["run"])]),
+    ("audit", [("Everyday", &["list", "diff", "reproduce"]), ("Expert", &["show", "report"])]),
 ];
 
 /// The option that makes `--help` list all commands.
@@ -104,7 +104,6 @@ assize.lock                        package sets of a project
 /// describes the global options only once.
 pub(super) fn help_command(listing: Listing) -> Command {
     let root = Cli::command();
-    let header = *root.get_styles().get_header();
     let lists = match listing {
         Listing::All => list_commands(&root, &GROUPS),
         Listing::Everyday => {
@@ -114,7 +113,19 @@ pub(super) fn help_command(listing: Listing) -> Command {
     };
     let all = Arg::new(ALL).long(ALL).action(ArgAction::SetTrue).hide(true);
     let globals: Vec<_> = root.get_arguments().map(|arg| arg.clone().hide(true)).collect();
-    root.arg(all).mut_subcommands(|command| shorten(command.args(&globals))).help_template(format!(
+    let mut root = root.arg(all).mut_subcommands(|command| shorten(command.args(&globals)));
+    for (name, groups) in SUBCOMMANDS {
+        root = root.mut_subcommand(name, |command| {
+            let lists = list_commands(&command, &groups);
+            with_lists(command, &lists)
+        });
+    }
+    with_lists(root, &lists)
+}
+
+fn with_lists(command: Command, lists: &str) -> Command {
+    let header = *command.get_styles().get_header();
+    command.help_template(format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{lists}\n{header}Options:{header:#}\n{{options}}{{after-help}}"
     ))
 }
@@ -240,5 +251,10 @@ mod tests {
         };
         assert_eq!(names(&GROUPS), visible);
         assert!(names(&EVERYDAY).is_subset(&visible));
+
+        for (name, groups) in SUBCOMMANDS {
+            let subcommands = root.find_subcommand(name).unwrap().get_subcommands();
+            assert_eq!(names(&groups), subcommands.map(Command::get_name).collect(), "{name}");
+        }
     }
 }

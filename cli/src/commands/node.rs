@@ -190,9 +190,9 @@ impl Run {
             for message in renew_duties(context, &duties) {
                 event_writer(&log)(NodeEvent::Warning { message });
             }
-            let tasks = tasks::spawn(context, &store, &log, driver.vitals());
-            let watches = watch.is_some();
             let monitor = Monitor::with_call(context.call(), store.clone());
+            let tasks = tasks::spawn(context, &store, &log, driver.vitals(), &monitor);
+            let watches = watch.is_some();
             if let Some(watch) = watch {
                 tokio::spawn(rebuild(watch, log, monitor.clone()));
             }

@@ -30,10 +30,8 @@ pub(crate) enum PolicyCommand {
         #[arg(value_name = "PRESET|RULE")]
         policy: String,
     },
-    /// Explain the verdict that another policy would give
-    ///
-    /// The output and exit codes are the same as for `assize why`.
-    #[command(after_help = examples!("assize policy test lua --policy one", "assize policy test lua --policy local-only"))]
+    /// The same as `assize why --policy`
+    #[command(hide = true)]
     Test {
         #[command(flatten)]
         subject: Subject,

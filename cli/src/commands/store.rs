@@ -53,8 +53,8 @@ pub(crate) enum StoreCommand {
         #[arg(long, value_name = "DAYS")]
         older_than: Option<u32>,
     },
-    /// Protect outputs from garbage collection
-    #[command(after_help = examples!("assize store pin favourites lua"))]
+    /// Protect outputs from garbage collection, as `assize build --pin` does
+    #[command(hide = true)]
     Pin {
         /// Name for the GC root
         name: String,

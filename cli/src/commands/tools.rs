@@ -219,7 +219,7 @@ fn join_group(context: &Context, link: &Invitation, yes: bool) -> Result<(), Cli
         return Ok(());
     }
 
-    join::consent(context, &joining.plan, joining.group.is_none(), yes)?;
+    join::consent(context, &joining.plan, joining.group.is_none(), join::Detail::Names, yes)?;
     // A project's file has chosen this version, so a member must not sign an approval of it.
     context.call().join_any(joining.without_agreeing())?;
     Ok(())

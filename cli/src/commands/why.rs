@@ -25,7 +25,7 @@ use crate::{
 /// For an action (`act:…`), also lists the sources. If a node is running, unknown actions are
 /// requested from its peers. An output or a file stands for the action that has produced it.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize why lua", "assize why lua --all"))]
+#[command(after_help = examples!("assize why lua", "assize why lua --all", "assize why lua --policy one"))]
 pub(crate) struct Why {
     #[command(flatten)]
     subject: Subject,
@@ -36,6 +36,11 @@ pub(crate) struct Why {
     /// Also show the status of all dependencies
     #[arg(long)]
     all: bool,
+
+    /// Use another policy: a preset such as `one`, a rule such as `2 of alice,bob`, or a JSON file
+    #[arg(long, value_name = "POLICY")]
+    policy: Option<String>,
+
     /// Run without network access
     #[arg(long)]
     offline: bool,
@@ -55,7 +60,8 @@ pub(crate) struct Subject {
 impl Why {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let context = context.with_call(context.call().with_set_choice(SetChoice::Describing));
-        self.subject.explain(&context, None, self.all)
+        let policy = self.policy.as_deref().map(report::policy::read_policy).transpose()?;
+        self.subject.explain(&context, policy, self.all)
     }
 }
 

@@ -43,7 +43,7 @@ use axum::{
 use maud::{Markup, html};
 use node::{
     Machine,
-    control::{Monitor as _, NodeClient},
+    control::NodeClient,
     driver::NodeStatus,
     machine::{Call, Reach},
     running,
@@ -60,7 +60,7 @@ use self::{
     guard::{Admission, Guard, HEADERS},
     names::PeerNames,
     session::Session,
-    views::{View, actions, attesters, builds, disagreements, overview, packages, policy},
+    views::{View, actions, attesters, builds, disagreements, group, overview, packages, policy},
 };
 
 pub use self::{live::Live, monitor::Monitor};
@@ -363,18 +363,39 @@ async fn show_overview(State(state): SharedState) -> Response {
         Ok(status) => status,
         Err(error) => return failed(&error),
     };
+    let has_group = state.call.machine.group_file().path().exists();
+    let need = if has_group { Need::Packages } else { Need::Board };
     state
-        .page(Need::Board, move |state, monitor, view| {
-            let mut problems = monitor.problems();
+        .page(need, move |state, monitor, view| {
+            let mut problems = monitor.conditions();
+            let Some(document) = &view.board.group else {
+                let activity = monitor.live.activity();
+                let body = overview::overview(view, status.as_ref(), &activity, &problems);
+                return Ok(Page { title: "Overview".into(), section: "/", live: true, body });
+            };
+
+            // A group that cannot be read is among the problems already.
+            let mut awaited = Vec::new();
             if let Ok(Some(standing)) = state.call.standing(view.store) {
-                problems.extend(
-                    standing.faults.iter().flatten().map(|fault| report::group::fault(fault)),
-                );
-                problems.extend(report::group::warnings(&standing));
+                let faults = standing.faults.iter().flatten();
+                problems.extend(faults.map(|fault| report::group::fault(fault)));
+                awaited = report::agreement::awaited(&state.local_call(), &standing)?;
             }
-            let body =
-                overview::overview(view, status.as_ref(), &monitor.live.activity(), &problems);
-            Ok(Page { title: "Overview".into(), section: "/", live: true, body })
+
+            let activity = monitor.live.activity();
+            let present = group::Present {
+                problems: &problems,
+                awaited: &awaited,
+                activity: status.is_some().then_some(&activity),
+                running: &running::list(state.call.machine.home())?,
+            };
+            let title = format!("The group {}", document.terms().name);
+            Ok(Page {
+                title,
+                section: "/",
+                live: true,
+                body: group::group(view, document, &present),
+            })
         })
         .await
 }
@@ -514,9 +535,12 @@ async fn show_attester(State(state): SharedState, Path(name): Path<String>) -> R
 async fn show_builds(State(state): SharedState) -> Response {
     let page = async {
         let mut in_commands = running::list(state.call.machine.home())?;
-        in_commands.retain(|running| running.pid != std::process::id());
         let monitor = state.session.monitor().await?;
-        let body = builds::builds(&monitor.live.activity(), &in_commands, state.watches);
+        let activity = monitor.live.activity();
+        in_commands.retain(|running| {
+            activity.executions.keys().all(|action| action.to_string() != running.action)
+        });
+        let body = builds::builds(&activity, &in_commands, state.watches);
         Ok(Page { title: "Builds".into(), section: "/builds", live: true, body })
     };
     page.await.map_or_else(|error| failed(&error), Page::into_response)

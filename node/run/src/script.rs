@@ -101,6 +101,19 @@ impl Script {
         Self::in_directory(Path::new(""), args, withheld)
     }
 
+    /// Returns `true` if `bash` runs code with an assignment such as `names=(a b)`.
+    pub(crate) fn assigns_bash_array(&self, command_line: &str) -> bool {
+        let is_assignment = |word: &str| {
+            word.split_once("=(").is_some_and(|(name, _)| {
+                !name.is_empty()
+                    && name.chars().all(|letter| letter.is_alphanumeric() || letter == '_')
+            })
+        };
+        let is_bash =
+            command_line.split(' ').take(2).any(|word| word.rsplit('/').next() == Some("bash"));
+        is_bash && self.code(command_line).split([' ', '\t', '\n', ';']).any(is_assignment)
+    }
+
     /// Returns the script of a child. `is_passed` tells whether the child gets a variable.
     pub(crate) fn for_child(
         &self,
@@ -119,9 +132,8 @@ impl Script {
         self.opened.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the withheld variables that the scripts name, so that one question can cover them all.
-    /// A credential may belong to another target of a Makefile, and waits until it is really needed.
-    pub(crate) fn likely_variables(&self, command_line: &str) -> BTreeSet<String> {
+    /// Returns the command line, and the scripts that have been opened, without their comments.
+    fn code(&self, command_line: &str) -> String {
         let mut code = command_line.to_owned();
         for path in self.opened().iter() {
             let text = read_start(path);
@@ -132,7 +144,13 @@ impl Script {
                     .flat_map(|line| ["\n", line]),
             );
         }
+        code
+    }
 
+    /// Returns the withheld variables that the scripts name, so that one question can cover them all.
+    /// A credential may belong to another target of a Makefile, and waits until it is really needed.
+    pub(crate) fn likely_variables(&self, command_line: &str) -> BTreeSet<String> {
+        let code = self.code(command_line);
         let words = BTreeSet::from_iter(
             code.split(|character: char| !character.is_ascii_alphanumeric() && character != '_'),
         );

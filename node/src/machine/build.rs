@@ -12,7 +12,7 @@ pub mod prepared_tools;
 pub(crate) mod remote_builders;
 pub mod reproducing;
 pub mod shell;
-mod signed_fetches;
+pub mod signed_fetches;
 pub(crate) mod supply;
 pub mod supply_checks;
 pub mod unpacking;

@@ -202,7 +202,7 @@ pub enum PackageError {
     NotStored(ActionId),
     #[error("`{0}` is disputed; nothing was downloaded")]
     Disputed(String),
-    #[error("not enough trusted builders agree; nothing was downloaded")]
+    #[error("there are not enough votes yet; nothing was downloaded")]
     Pending,
     #[error(transparent)]
     Download(SubstituteError),

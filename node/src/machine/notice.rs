@@ -12,7 +12,7 @@ use protocol::{
     key::AttesterKey,
     name::Name,
 };
-use trust::verdict::Verdict;
+use trust::{group::Document, verdict::Verdict};
 
 use super::Error;
 use crate::{
@@ -123,7 +123,23 @@ pub enum Notice<'n> {
     /// A set of the group is not available, so its actions have no names.
     SetWithoutNames(&'n Error),
 
+    /// The store has adopted a new version of its group, with these updates of its packages.
+    GroupNews {
+        old: &'n Document,
+        new: &'n Document,
+        updates: &'n [SetUpdate],
+    },
+    /// This machine has no network. The group has answered for the last time at `answered_at`.
+    Offline {
+        answered_at: Option<u64>,
+    },
+
     // Programs.
+    /// Several new commands have the names of other programs on the `PATH`.
+    HidesCommands {
+        names: &'n [&'n Name],
+        is_effective: bool,
+    },
     /// A new command has the name of another program on the `PATH`.
     HidesCommand(HiddenCommand<'n>),
     SecurityGap {

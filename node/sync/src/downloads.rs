@@ -152,7 +152,7 @@ impl GroupClient {
             let owner = roster
                 .iter()
                 .find(|(_, attester)| owners.get(id) == Some(&attester.key.to_string()));
-            owner.map_or_else(|| id.clone(), |(name, _)| format!("{name} ({id})"))
+            owner.map_or_else(|| id.clone(), |(name, _)| name.to_string())
         };
         Ok(absent.iter().map(name).collect())
     }

@@ -33,9 +33,13 @@ pub enum Event<'e> {
     Node(&'e NodeEvent),
     /// Peers have statements that did not arrive in time.
     NotSynced,
-    /// These peers are not connected. Each has its id, and its owner's name if that is known.
+    /// These peers are not connected. Each is named by its owner, or else by its id.
     PeersDown(&'e [String]),
     NoNodeAnswers,
+    /// Like [`Event::NoNodeAnswers`], on a machine without a network.
+    Offline {
+        answered_at: Option<u64>,
+    },
     HeldSet(&'e HeldSet),
     /// The first fault of a mirror in one refresh.
     Mirror(&'e Fault),

@@ -43,7 +43,10 @@ fn requirement(part: PackagePolicy<'_>) -> String {
         Dissent::Ignore => "is ignored",
     };
     let voters = voters(part.rule(), false);
-    format!("for {}{until}, {voters} must agree{proof}, and a dissent {dissent}", packages(&part))
+    format!(
+        "for {}{until}, {voters} must agree{proof}, and a vote against {dissent}",
+        packages(&part)
+    )
 }
 
 /// Returns one sentence for each part of a policy, without a capital or a full stop.
@@ -53,7 +56,7 @@ pub fn rules(policy: &Policy) -> Vec<String> {
         let (count, unit) = if hours % 24 == 0 { (hours / 24, "day") } else { (hours, "hour") };
         let plural = if count == 1 { "" } else { "s" };
         format!(
-            "votes count for {count} {unit}{plural} after a member's last signature, and mirrors can hide statements for that long"
+            "votes count for {count} {unit}{plural} after a member's last sign of life, and a new vote can be hidden from you for that long"
         )
     });
     policy.package_policies().map(requirement).chain(fresh).collect()

@@ -13,6 +13,9 @@ use crate::output::{bytes, duration, plain, print_error, tell};
 /// Interval between progress lines if stderr is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Minimum size of a program whose compilation takes long enough to need an explanation.
+const NOTABLE_MODULE_BYTES: usize = 1 << 20;
+
 pub(super) fn compiling_begins(name: &str, size: usize) -> String {
     let size = bytes(size as u64);
     plain(&format!("compiling {name} to machine code ({size}), which is needed only once"))
@@ -63,6 +66,7 @@ impl Meter {
     pub fn compiling(name: String, size: usize, quiet: bool, json: bool) -> impl FnMut(u8) {
         let meter = Self::new("compiling", size as u64, quiet, json);
         move |percent| match percent {
+            0 if size < NOTABLE_MODULE_BYTES && !json => {}
             0 => tell(quiet, json, &compiling_begins(&name, size)),
             _ => meter.show(|time| compiling(&name, percent, time)),
         }

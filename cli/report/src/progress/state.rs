@@ -245,7 +245,7 @@ impl State {
 }
 
 fn verb(fetches: bool) -> &'static str {
-    if fetches { "fetching" } else { "building" }
+    if fetches { "downloading" } else { "building" }
 }
 
 fn short(name: &str) -> String {

@@ -5,6 +5,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
+    sync::mpsc::{self, RecvTimeoutError},
     time::{Duration, Instant},
 };
 
@@ -20,7 +21,10 @@ use protocol::{
     output::{Output, Outputs},
     statement::{Attestation, Body},
 };
-use report::exit::{CliError, Code};
+use report::{
+    exit::{CliError, Code},
+    output::{self, Style},
+};
 use serde_json::{Value, json};
 use store::Store;
 
@@ -29,6 +33,9 @@ use crate::commands::node::tasks::is_failed_build;
 /// Maximum time for which the demonstration waits for a node.
 const WAIT_MAX: Duration = Duration::from_mins(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Interval between two lines about a build that takes long.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 const LOG: &str = "node.log";
 
@@ -165,8 +172,37 @@ impl Machine {
         }
     }
 
+    /// Does some work, and meanwhile says what this machine is building.
+    pub(super) fn with_progress<T>(&self, work: impl FnOnce() -> T) -> T {
+        let begun = Instant::now();
+        let (working, ended) = mpsc::channel::<()>();
+
+        std::thread::scope(|scope| {
+            // Dropping the sender ends the thread.
+            let _working = working;
+            scope.spawn(move || {
+                while ended.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    let running = node::running::list(&self.home).unwrap_or_default();
+                    let names = output::list(running.iter().map(|build| &build.name));
+                    let task = if names.is_empty() {
+                        "reading the recipe".into()
+                    } else {
+                        format!("working on {names}")
+                    };
+                    let line = format!(
+                        "  {:<6} {task} ({})",
+                        self.name,
+                        output::duration(begun.elapsed())
+                    );
+                    output::print_error(&Style::Dim.paint(&output::plain(&line)));
+                }
+            });
+            work()
+        })
+    }
+
     pub(super) fn build(&self, package: &str) -> Result<Built, CliError> {
-        self.obtain(&["build", "--share", "--no-substitute", package])
+        self.with_progress(|| self.obtain(&["build", "--share", "--no-substitute", package]))
     }
 
     pub(super) fn fetch(&self, package: &str) -> Result<Built, CliError> {

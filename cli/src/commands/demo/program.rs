@@ -17,7 +17,7 @@ use serde_json::json;
 use super::{
     club::Club,
     machine::{Built, Machine},
-    screen::{heading, print_line, transcript},
+    screen::{heading, print_line, show_command, transcript},
     tampering,
 };
 
@@ -58,12 +58,16 @@ impl Story {
     pub(super) fn play(&self, club: &Club) -> Result<(), CliError> {
         let begun = Instant::now();
         self.configure(club)?;
-        let link = club.found("builtin", &self.package)?;
+        print_line(
+            "Alice, Bob and Carol run the nodes of a group, in which two of three must agree.",
+        )?;
+        let link = club.alice.with_progress(|| club.found("builtin", &self.package))?;
 
         self.build(club, &link)?;
         let program = self.install(&club.dave, &link)?;
         self.run(&club.dave, &program)?;
         self.tamper(club, &program)?;
+        self.refuse(&club.dave)?;
         self.audit(club)?;
 
         club.stop()?;
@@ -91,9 +95,6 @@ impl Story {
     }
 
     fn build(&self, club: &Club, link: &str) -> Result<(), CliError> {
-        print_line(
-            "Alice, Bob and Carol run the nodes of a group, in which two of three must agree.",
-        )?;
         heading(
             1,
             &format!("Two nodes build {} from source, which can take some minutes.", self.package),
@@ -111,7 +112,7 @@ impl Story {
 
     fn await_build(&self, member: &Machine) -> Result<(), CliError> {
         let begun = Instant::now();
-        member.wait_for_build()?;
+        member.with_progress(|| member.wait_for_build())?;
         let took = duration(begun.elapsed());
 
         let Built { nar, .. } = member.build(&self.package)?;
@@ -189,8 +190,13 @@ impl Story {
         Ok(copy)
     }
 
+    fn refuse(&self, dave: &Machine) -> Result<(), CliError> {
+        heading(4, "One vote against is enough to stop Dave's next download.")?;
+        show_command(dave, &["fetch", &self.package], |line| line.starts_with('✘'))
+    }
+
     fn audit(&self, club: &Club) -> Result<(), CliError> {
-        heading(4, "The audit finds the change, and one more build shows who has lied.")?;
+        heading(5, "The audit finds the change, and one more build shows who has lied.")?;
         show(&club.dave, &["audit", "diff", &self.package], |line| {
             ["-", "+", "function"].iter().any(|start| line.trim_start().starts_with(start))
         })?;

@@ -101,7 +101,7 @@ impl Club {
             "Dave joins with one link. He installs what they agree on, and builds nothing.",
         )?;
         show_command(&self.dave, &["join", link, "--yes"], |line| {
-            line.starts_with(['T', 'W', ' ', 'j'])
+            line.starts_with(['F', 'T', ' ', 'j'])
         })?;
         show_command(&self.dave, &["install", first], |line| line.starts_with(['✔', 'i']))?;
         show_command(&self.dave, &["why", first], |line| {

@@ -66,7 +66,15 @@ pub(super) fn checks(context: &Context) -> Vec<Check> {
 }
 
 fn roster(call: &Call) -> Result<Option<String>, CliError> {
-    Ok(Some(count(call.machine.roster().read()?.len(), "builder")))
+    let own = call.machine.roster().read()?.len();
+    // The next check reports a damaged group.
+    Ok(Some(match call.machine.group().ok().flatten() {
+        Some(group) if own == 0 => count(group.members().len(), "member"),
+        Some(group) => {
+            format!("{}, and {}", count(group.members().len(), "member"), count(own, "own builder"))
+        }
+        None => count(own, "builder"),
+    }))
 }
 
 fn group(call: &Call) -> Result<Option<String>, CliError> {
@@ -81,7 +89,16 @@ fn policy(call: &Call) -> Result<Option<String>, CliError> {
 }
 
 fn peers(call: &Call) -> Result<Option<String>, CliError> {
-    Ok(Some(count(PeersFile::new(call.machine.home()).read()?.peers.len(), "peer")))
+    let listed = PeersFile::new(call.machine.home()).read()?.peers.len();
+    if let Ok(node) = node::control::NodeClient::connect(call.machine.home())
+        && let Ok(status) = call.block_on(async move { node.status().await })?
+    {
+        return Ok(Some(format!("{} connected", status.peers.len())));
+    }
+
+    // The nodes of a group are not in that list.
+    let has_group = call.machine.group_file().path().exists();
+    Ok((listed > 0 || !has_group).then(|| count(listed, "peer")))
 }
 
 fn node_key(call: &Call) -> Result<Option<String>, CliError> {

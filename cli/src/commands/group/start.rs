@@ -247,7 +247,8 @@ fn sign_and_join(
     let mut document = draft.document(context)?;
     Admin::open(&context.call())?.sign(&mut document)?;
     let plan = silent.call().plan_join(document, None)?;
-    join::consent(context, &plan, false, yes)?;
+    let detail = if yes { join::Detail::Names } else { join::Detail::Keys };
+    join::consent(context, &plan, false, detail, yes)?;
 
     let document = plan.document().clone();
     silent.call().join(plan)?;

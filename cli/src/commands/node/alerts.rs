@@ -82,7 +82,7 @@ fn texts(
         let rule = sha256(report::group::rule_changes(&change).concat().as_bytes());
         found.insert(
             records::id(Kind::Approval, &rule.to_string()),
-            agreement::request(&change.current),
+            agreement::request_to(&call.machine.keys().attesters()?, &change.current),
         );
     }
     for voter in disputes::equivocations(trust, store)?.iter().filter(|found| found.who.is_some()) {

@@ -81,7 +81,7 @@ impl Run {
             context.tell(&format!("uploads    {}", report::network::shared(&context.machine)?));
         } else if is_first {
             context.tell(&format!(
-                "other nodes can see: {}; run `assize build --share ATTR` to share a package",
+                "other nodes can see {}",
                 report::network::shared(&context.machine)?
             ));
         }

@@ -28,6 +28,7 @@ use serde_json::json;
 use store::Store;
 use tracing::{debug, info};
 use trust::turns::Duty;
+use web::dashboard::Monitor;
 
 use super::{
     alert_sender::{AlertSender, NOT_DELIVERED},
@@ -66,6 +67,7 @@ struct Building {
 /// The front end of the tasks, which writes to the log and never prompts.
 struct Background {
     log: Arc<Mutex<Log>>,
+    monitor: Arc<Monitor>,
     warned: Mutex<BTreeSet<String>>,
     /// The compiler that the last build has lacked.
     compiler: Mutex<Option<Condition>>,
@@ -82,10 +84,12 @@ pub(super) fn spawn(
     store: &Arc<Store>,
     log: &Arc<Mutex<Log>>,
     vitals: Vitals,
+    monitor: &Arc<Monitor>,
 ) -> Daemon {
     let troubles = Troubles::new(store.home());
     let background = Arc::new(Background {
         log: log.clone(),
+        monitor: monitor.clone(),
         warned: Mutex::default(),
         compiler: Mutex::default(),
         stop: Stop::default(),
@@ -178,9 +182,10 @@ impl Shared {
 
     fn check_surroundings(&self) {
         let faults = self.vitals.faults();
+        let with_owner = |cause: &str| report::network::with_owner(&self.context.machine, cause);
         self.report(
             "network",
-            faults.iter().map(|(fault, cause)| troubles::from_fault(*fault, cause)),
+            faults.iter().map(|(fault, cause)| troubles::from_fault(*fault, &with_owner(cause))),
         );
 
         let present = change_stamp(&self.context.machine.paths().executable).ok();
@@ -231,14 +236,16 @@ impl Shared {
                 if !building.task.has_failed(&attribute) {
                     building.failures.remove(&attribute);
                 }
-                self.background.write("built", &format!("built `{name}` {reason}; {left} left"));
+                self.background
+                    .write_build("built", &format!("built `{name}` {reason}; {left} left"));
             }
             Err(Error::Interrupted) => {}
             Err(Error::TimeUp) => {
-                self.background.write("stopped", &format!("stopped `{name}`, because it was withdrawn, or the `watch` settings leave no time"));
+                self.background.write_build("stopped", &format!("stopped `{name}`, because it was withdrawn, or the `watch` settings leave no time"));
             }
             Err(error) => {
                 let mut failure = describe(Kind::Package, &effect, &error.into());
+                self.background.monitor.live.record(&failure.text);
                 failure.text += &format!("; {MEND_SET}");
                 building.failures.insert(attribute, compiler.unwrap_or(failure));
             }
@@ -305,6 +312,12 @@ impl Shared {
 }
 
 impl Background {
+    /// Writes the end of a build to the log, and shows it on the dashboard.
+    fn write_build(&self, event: &str, message: &str) {
+        self.write(event, message);
+        self.monitor.live.record(message);
+    }
+
     fn write(&self, event: &str, message: &str) {
         let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
         if log.json {

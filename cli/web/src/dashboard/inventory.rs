@@ -11,14 +11,19 @@ use node::{
     judgement::{displayed_name, package_name},
     machine::Call,
 };
-use protocol::{id::ActionId, name::Name};
+use protocol::{
+    action::{Action, BuildAction},
+    id::{ActionId, NarHash},
+    name::Name,
+};
 use report::{disputes::equivocations, exit::CliError};
 use store::{Store, Usage};
 use trust::{
     audit::{ClaimStatus, Dispute, Severity},
     date::Day,
     ledger::{ActionClaim, ProofStatus},
-    verdict::Outcome,
+    roster::SELF,
+    verdict::{Outcome, Verdict},
 };
 
 /// Maximum number of last entries that a scan reads of each feed, and of this machine's
@@ -37,6 +42,16 @@ pub(super) struct Build {
     /// The number of votes for the leading side.
     pub(super) votes: usize,
     pub(super) reasons: String,
+}
+
+/// A build whose output no other known build uses, such as that of a commit.
+pub(super) struct LastStep {
+    pub(super) name: Name,
+    pub(super) action: ActionId,
+    pub(super) outcome: Outcome,
+    pub(super) voters: Vec<Name>,
+    /// The time of the first vote.
+    pub(super) time: u64,
 }
 
 /// An attester's statement counts, by status.
@@ -80,6 +95,8 @@ pub(super) struct Inventory {
     pub(super) took: Duration,
     /// The known actions, sorted by name.
     pub(super) builds: Vec<Build>,
+    /// The builds that other builders have voted for, newest first.
+    pub(super) last_steps: Vec<LastStep>,
     /// Number of builders that have equivocated. Anyone can create a key, so others do not count.
     pub(super) equivocators: usize,
     /// Number of actions about which builders disagree.
@@ -105,6 +122,7 @@ impl Inventory {
             records.entry(name.clone()).or_default();
         }
         let mut builds = Vec::new();
+        let mut ends = Ends::default();
         let mut disagreements = 0;
         let mut missing_votes = BTreeMap::new();
         for action in actions {
@@ -116,6 +134,9 @@ impl Inventory {
                 for voter in &verdict.reasoning.missing {
                     *missing_votes.entry(voter.clone()).or_default() += 1;
                 }
+            }
+            if let Some(Action::Build(build)) = store.action(&action)? {
+                ends.add(&name, &build, &verdict, &dispute, action);
             }
             builds.push(Build {
                 votes: verdict.reasoning.sides.first().map_or(0, |side| side.votes.len()),
@@ -136,6 +157,7 @@ impl Inventory {
         Ok(Self {
             took,
             builds,
+            last_steps: ends.finish(),
             equivocators,
             disagreements,
             records,
@@ -143,6 +165,48 @@ impl Inventory {
             usage,
             omitted_statements,
         })
+    }
+}
+
+/// Collects the last steps among the builds.
+#[derive(Default)]
+struct Ends {
+    inputs: BTreeSet<NarHash>,
+    candidates: Vec<(LastStep, Vec<NarHash>)>,
+}
+
+impl Ends {
+    fn add(
+        &mut self,
+        name: &Name,
+        build: &BuildAction,
+        verdict: &Verdict,
+        dispute: &Dispute,
+        action: ActionId,
+    ) {
+        self.inputs.extend(build.inputs.values());
+
+        let others =
+            dispute.claim_statuses().into_iter().filter(|(voter, ..)| voter.as_str() != SELF);
+        let Some(time) = others.filter_map(|(_, claimant, _)| claimant.time).min() else { return };
+        let sides = &verdict.reasoning.sides;
+        let votes = sides.iter().take(1).flat_map(|side| &side.votes);
+        let step = LastStep {
+            name: name.clone(),
+            action,
+            outcome: verdict.outcome.clone(),
+            voters: votes.map(|vote| vote.voter.clone()).collect(),
+            time,
+        };
+
+        let outputs = sides.iter().flat_map(|side| side.outputs.values());
+        self.candidates.push((step, outputs.map(|output| output.nar).collect()));
+    }
+
+    fn finish(mut self) -> Vec<LastStep> {
+        self.candidates.retain(|(_, outputs)| outputs.iter().all(|nar| !self.inputs.contains(nar)));
+        self.candidates.sort_by_key(|(step, _)| std::cmp::Reverse(step.time));
+        self.candidates.into_iter().map(|(step, _)| step).collect()
     }
 }
 

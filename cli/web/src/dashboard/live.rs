@@ -1,4 +1,4 @@
-//! The recent activity of this node's rebuilder, for the dashboard.
+//! The recent builds of this node, for the dashboard.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -38,13 +38,26 @@ pub(super) struct Activity {
     pub(super) events: VecDeque<(u64, Line)>,
 }
 
-/// Collects events from the rebuilder.
+impl Activity {
+    fn add(&mut self, line: Line) {
+        self.events.push_front((attest::now(), line));
+        self.events.truncate(EVENTS_MAX);
+    }
+}
+
+/// Collects events from the rebuilder, and from the builds for the group.
 #[derive(Default)]
 pub struct Live(Mutex<Activity>);
 
 impl Live {
     pub(super) fn activity(&self) -> MutexGuard<'_, Activity> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records the end of a build for the group.
+    #[doc(hidden)]
+    pub fn record(&self, text: &str) {
+        self.activity().add(Line::new(text));
     }
 
     /// Records an event.
@@ -90,8 +103,7 @@ impl Live {
         if !matches!(event, Event::Waiting { .. })
             && let Some(line) = describe_event(event)
         {
-            activity.events.push_front((attest::now(), line));
-            activity.events.truncate(EVENTS_MAX);
+            activity.add(line);
         }
     }
 }

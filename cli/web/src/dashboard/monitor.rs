@@ -84,6 +84,14 @@ impl Monitor {
         Ok(attest::invalidation_of_next(&self.store, &self.call.find_attester(SELF)?)?)
     }
 
+    /// Returns the texts of `assize node status`, with the outages first.
+    pub(super) fn conditions(&self) -> Vec<String> {
+        conditions::list(&self.call, &self.store)
+            .into_iter()
+            .map(|condition| condition.text)
+            .collect()
+    }
+
     fn public_texts(&self, is_outage: bool) -> Vec<String> {
         let mut all = conditions::list(&self.call, &self.store);
         all.retain(|condition| condition.kind.is_outage() == is_outage);

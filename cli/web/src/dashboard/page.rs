@@ -30,6 +30,9 @@ const PAGES: [(&str, &str); 7] = [
 /// Maximum length of untrusted text, in characters. The rest is not shown.
 const TEXT_CHARS_MAX: usize = 4096;
 
+/// Maximum number of problems on a page.
+const PROBLEMS_MAX: usize = 10;
+
 /// Untrusted text, which is truncated and escaped when it is rendered.
 pub struct Plain<T>(pub T);
 
@@ -136,6 +139,19 @@ pub(super) fn failed(error: &CliError) -> Markup {
     html! {
         p.error role="alert" { (prose(&what)) }
         @if let Some(hint) = hint { p.sentence { (prose(hint)) } }
+    }
+}
+
+/// Renders the conditions that `assize node status` lists, or says that there are none.
+pub(super) fn problems(all: &[String]) -> Markup {
+    html! {
+        @if all.is_empty() { p.health { (styled(Style::Good, "✔")) " This machine has no problems." } } @else {
+            section.problems.card aria-label="Problems" {
+                h2 { (output::count(all.len(), "problem")) }
+                ul { @for text in all.iter().take(PROBLEMS_MAX) { li { (styled(Style::Error, "✘")) " " (prose(text)) } } }
+                @if all.len() > PROBLEMS_MAX { p { "The others are in the list of " a href="/disagreements" { "disagreements" } "." } }
+            }
+        }
     }
 }
 

@@ -4,6 +4,7 @@ pub(super) mod actions;
 pub(super) mod attesters;
 pub(super) mod builds;
 pub(super) mod disagreements;
+pub(super) mod group;
 pub(super) mod overview;
 pub(super) mod packages;
 pub(super) mod policy;

@@ -63,7 +63,7 @@ impl Driver {
             {
                 info!(%peer, %error, "cannot connect");
                 if self.connected.is_empty() && self.group.listed.peers.contains_key(&peer) {
-                    self.vitals.raise(Fault::Dial, &error.to_string());
+                    self.vitals.raise(Fault::Dial, &format!("{peer} {}", dial_failure(&error)));
                 }
                 self.dials.peering.dial_failed(&peer, self.now());
                 self.notify_sync_waiters();
@@ -202,6 +202,15 @@ fn is_silence(failure: &ping::Failure) -> bool {
         ping::Failure::Other { error } => error
             .downcast_ref()
             .is_some_and(|error: &io::Error| error.kind() == io::ErrorKind::TimedOut),
+    }
+}
+
+/// Returns the rest of a sentence that begins with the node. libp2p's own text repeats each cause.
+fn dial_failure(error: &DialError) -> &'static str {
+    match error {
+        DialError::WrongPeerId { .. } => "has been replaced by another node at its address",
+        _ if error.to_string().to_lowercase().contains("refused") => "refuses the connection",
+        _ => "does not answer",
     }
 }
 

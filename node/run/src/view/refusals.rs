@@ -80,6 +80,9 @@ pub(super) struct Refusals {
     has_listed: bool,
 }
 
+/// The exit code of a shell that cannot parse its script.
+const SYNTAX_ERROR: i32 = 2;
+
 impl View {
     /// Returns the last file that the program was denied access to, ignoring files that cannot be
     /// granted.
@@ -104,6 +107,11 @@ impl View {
     /// Returns the exit code of this process, given that of its program. The first process answers for
     /// the losses of all.
     pub(crate) fn exit_code(&self, own: i32) -> i32 {
+        // The shell reports what it lacks of Bash, but an array already fails in its parser.
+        if own == SYNTAX_ERROR && self.script.assigns_bash_array(&self.command_line) {
+            self.tell_with_effect(Notice::Feature("arrays".into()), Effect::Loss);
+        }
+
         let has_loss = locked(&self.refusals).missed.data
             || (self.unit.is_first() && self.unit.holds(Fact::Loss));
         if own == 0 && has_loss { INCOMPLETE } else { own }

@@ -221,6 +221,7 @@ impl Call {
             }
             // No further vote can end a dispute.
             let is_hopeless = plan.disputed().is_some()
+                || plan.has_unknown_files()
                 || last_hope.elapsed() > OWN_VOTE_TIMEOUT
                 || plan.needs_own_vote() && node_is_temporary;
             if plan.outputs.is_some() || begun.elapsed() >= *wait || is_hopeless {
@@ -259,6 +260,15 @@ impl Call {
 }
 
 impl FetchPlan {
+    /// Returns `true` if files differ from their commit, and nobody has built a step that waits. No
+    /// builder has such files, so no vote can come.
+    fn has_unknown_files(&self) -> bool {
+        let mut verdicts = self.lines.iter().flat_map(|(_, verdict)| verdict);
+        !self.uncommitted.is_empty()
+            && !self.has_unaccepted_build
+            && verdicts.any(|verdict| verdict.reasoning.sides.is_empty())
+    }
+
     pub(super) fn with_connection(self, connection: Connection) -> Self {
         Self { node: connection.node, temporary_node: connection.temporary_node, ..self }
     }

@@ -7,6 +7,7 @@ use std::{
 };
 
 use eval::{Evaluation, Mode};
+use protocol::name::Name;
 use store::Store;
 use sync::{Accepted, Depth, View};
 use trust::{group::PackageSet, results::verdict::Doubt};
@@ -28,8 +29,32 @@ const REFRESH_INTERVAL_MAX: Duration = Duration::from_secs(30);
 enum Attempt {
     Accepted(Box<FetchPlan>),
     /// The members have yet to build these packages.
-    Waiting(Vec<String>),
+    Waiting(Vec<Awaited>),
     NeedsGraph,
+}
+
+/// A package that too few members have built.
+#[non_exhaustive]
+pub struct Awaited {
+    pub package: String,
+    pub builders: Vec<Name>,
+    /// The members who have not built it.
+    pub missing: Vec<Name>,
+}
+
+impl Awaited {
+    fn new(view: &View, set: &PackageSet, package: &str) -> Self {
+        // The verdict has just read these entries.
+        let supports = view.reports.supports(&set.nar, package).unwrap_or_default();
+        let voters = view.reports.trust.voters();
+        let builders = Vec::from_iter(
+            supports.iter().filter_map(|support| voters.name_of(&support.key).cloned()),
+        );
+
+        let members = view.document.members().iter().map(|(name, _)| name.clone());
+        let missing = members.filter(|name| !builders.contains(name)).collect();
+        Self { package: package.into(), builders, missing }
+    }
 }
 
 impl Call {
@@ -43,7 +68,7 @@ impl Call {
         project: &Project,
         names: &[String],
         wait: Duration,
-        on_wait: impl FnOnce(&[String]),
+        on_wait: impl FnOnce(&[Awaited]),
     ) -> Result<Option<FetchPlan>> {
         let end = Instant::now() + wait.min(WAIT_MAX);
         let mut on_wait = Some(on_wait);
@@ -91,7 +116,7 @@ impl Call {
             match view.signed_result(&set, name)? {
                 Ok(package) => accepted.push((name.as_str(), package)),
                 Err(Doubt::Quorum) if self.is_worth_waiting(&view, &set, name)? => {
-                    missing.push(name.clone())
+                    missing.push(Awaited::new(&view, &set, name))
                 }
                 Err(_) => return Ok(Attempt::NeedsGraph),
             }

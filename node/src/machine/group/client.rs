@@ -112,6 +112,9 @@ impl Observer for Relay {
             }
             sync::Event::HeldSet(held) => frontend.notice(Notice::HeldSet(held)),
             sync::Event::NoNodeAnswers => frontend.notice(Notice::NoNodeAnswers),
+            sync::Event::Offline { answered_at } => {
+                frontend.notice(Notice::Offline { answered_at })
+            }
             sync::Event::PushesStopped => frontend.notice(Notice::PushesStopped),
             sync::Event::WaitingForMirror(mirror) => {
                 frontend.notice(Notice::WaitingForMirror(mirror))

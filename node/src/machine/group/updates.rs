@@ -41,10 +41,12 @@ pub fn waiting(call: &Call, group: &Document, wants_sources: bool) -> Result<Opt
     Ok(call.hurried().set_updates(None, group, comparison)?.pop())
 }
 
-/// Sends a notice for each update that lies between two versions, as [`review`] selects them.
+/// Sends the news of a version, with the updates that [`review`] selects.
 pub fn tell(call: &Call, old: Option<&Document>, new: &Document) -> Result<()> {
-    for update in call.hurried().set_updates(old, new, Comparison::Versions)? {
-        call.machine.tell(Notice::SetUpdate(&update));
+    let updates = call.hurried().set_updates(old, new, Comparison::Versions)?;
+    match old {
+        Some(old) => call.machine.tell(Notice::GroupNews { old, new, updates: &updates }),
+        None => updates.iter().for_each(|update| call.machine.tell(Notice::SetUpdate(update))),
     }
     Ok(())
 }

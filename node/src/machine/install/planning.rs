@@ -112,12 +112,12 @@ impl Call {
                 return Err(InstallError::Installed { name, from: old.from.clone().into() }.into());
             }
 
-            candidate.add_to(&mut candidates, name.clone())?;
-            if !installed.contains_key(&name) {
-                self.report_hidden_command(&name, attribute, candidates[&name].root())?;
-            }
+            candidate.add_to(&mut candidates, name)?;
         }
-        Ok(InstallPlan { installed, candidates, typed })
+
+        let plan = InstallPlan { installed, candidates, typed };
+        self.report_hidden_commands(&plan)?;
+        Ok(plan)
     }
 
     /// Lets a candidate replace the installed program that is the same package under another name.
@@ -132,19 +132,47 @@ impl Call {
         Ok(())
     }
 
-    fn report_hidden_command(&self, name: &Name, attribute: &str, package: &Root) -> Result<()> {
-        let Some(other) = find_command(name.as_str()) else { return Ok(()) };
-
+    fn report_hidden_commands(&self, plan: &InstallPlan) -> Result<()> {
         let bin = self.machine.profile()?.bin();
         let path = std::env::var_os("PATH").unwrap_or_default();
-        self.machine.tell(Notice::HidesCommand(HiddenCommand {
-            name,
-            other: &other,
-            attribute,
-            description: package.description.as_deref().map(shorten).as_deref(),
-            is_effective: std::env::split_paths(&path).any(|directory| directory == bin),
-        }));
+        let is_effective = std::env::split_paths(&path).any(|directory| directory == bin);
+
+        let new = plan.candidates.keys().filter(|name| !plan.installed.contains_key(*name));
+        let new = new.chain(plan.typed.keys());
+        let hiding =
+            Vec::from_iter(new.filter_map(|name| Some((name, find_command(name.as_str())?))));
+        match &hiding[..] {
+            [] => {}
+            [(name, other)] => {
+                let candidate = &plan.candidates[plan.typed.get(*name).unwrap_or(name)];
+                self.machine.tell(Notice::HidesCommand(HiddenCommand {
+                    name,
+                    other,
+                    attribute: &candidate.from.attribute,
+                    description: candidate.root().description.as_deref().map(shorten).as_deref(),
+                    is_effective,
+                }));
+            }
+            several => {
+                let names = Vec::from_iter(several.iter().map(|(name, _)| *name));
+                self.machine.tell(Notice::HidesCommands { names: &names, is_effective });
+            }
+        }
         Ok(())
+    }
+
+    /// Returns the packages of a plan that come from a group whose members do not build them.
+    #[doc(hidden)]
+    pub fn not_built_by_group(&self, plan: &InstallPlan) -> Vec<String> {
+        let is_unbuilt = |candidate: &&Candidate| match &candidate.origin {
+            PackageOrigin::Group(set) => {
+                let call = candidate.further.as_ref().unwrap_or(self);
+                matches!(call.may_be_built(set, &candidate.from.attribute), Ok(false))
+            }
+            _ => false,
+        };
+        let unbuilt = plan.candidates.values().filter(is_unbuilt);
+        unbuilt.map(|candidate| candidate.from.attribute.clone()).collect()
     }
 
     /// Plans the current versions of the named programs, or else of all.

@@ -120,7 +120,7 @@ impl Call {
         let begun = Instant::now();
         observer.on_event(
             &root.derivation,
-            Event::Began { name: &root.name, action: last.action, fetches: false },
+            Event::Began { name: &root.name, action: last.action, fetches: true },
         );
 
         let mut wanted = BTreeMap::from([(output.nar, output.size)]);

@@ -16,6 +16,12 @@ use crate::{
 /// Time that nodes get to connect if a mirror has already answered.
 const CONNECT_TIME: Duration = Duration::from_secs(2);
 
+/// Returns `true` if this machine has an address beside those of its loopback interface.
+fn has_network() -> bool {
+    if_addrs::get_if_addrs()
+        .map_or(true, |all| all.iter().any(|one| !one.is_loopback() && !one.is_link_local()))
+}
+
 impl GroupClient {
     /// Waits until the store has the votes that the peers of `node` have.
     pub(super) fn ask_nodes(&self, node: &NodeClient, sources: &LastRefresh) -> Result<NodesAsked> {
@@ -32,12 +38,17 @@ impl GroupClient {
         if !is_synced && !is_alone {
             self.notify(Event::NotSynced);
         }
-        self.report_absent(node)?;
 
         let group_peers = self.block_on(self.peers.handle().group_peers())?;
         let has_answer = !group_peers.nodes.is_empty() || self.files.is_listed()?;
-        if !has_answer && !has_mirror && self.files.has_nodes()? {
-            self.notify(Event::NoNodeAnswers);
+        let is_cut_off = !has_answer && !has_mirror && self.files.has_nodes()?;
+        if is_cut_off && !has_network() {
+            self.notify(Event::Offline { answered_at: self.answered_at() });
+        } else {
+            self.report_absent(node)?;
+            if is_cut_off {
+                self.notify(Event::NoNodeAnswers);
+            }
         }
 
         Ok(NodesAsked { has_answer, is_alone, has_absent: !status.absent.is_empty() })

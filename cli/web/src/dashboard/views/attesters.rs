@@ -59,8 +59,8 @@ fn confirmation(standing: &BuilderStanding, tally: &Tally) -> Markup {
     html! {
         @match tally.verified {
             _ if standing.fault().is_some() => {}
-            0 => "This machine has not verified any of its builds yet.",
-            verified => { "This machine has " span.good { "verified " (verified) } " of its builds, and found none wrong." },
+            0 => "This machine has not verified any of their builds yet.",
+            verified => { "This machine has " span.good { "verified " (verified) } " of their builds, and found none wrong." },
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The `/` and `/peers` pages: the status of this machine and its node.
+//! The `/peers` page, and the `/` page of a machine without a group.
 
 use std::collections::BTreeMap;
 
@@ -35,9 +35,8 @@ impl Fact {
     }
 }
 
-/// The number of packages, or of builds where there is no list of packages.
+/// The number of known builds.
 struct Counts {
-    noun: &'static str,
     all: usize,
     accepted: usize,
 }
@@ -45,15 +44,9 @@ struct Counts {
 impl Counts {
     /// Returns `None` until the store has been read.
     fn new(view: &View<'_>) -> Option<Self> {
-        if view.board.group.is_none() {
-            let builds = &view.inventory?.builds;
-            let accepted = builds.iter().filter(|build| outcome_name(&build.outcome) == "accepted");
-            return Some(Self { noun: "build", all: builds.len(), accepted: accepted.count() });
-        }
-        let rows = view.group_rows();
-        let accepted = rows.iter().filter(|row| packages::has_outcome(row, "accepted")).count();
-        let is_ready = !rows.is_empty() && rows.iter().all(|row| row.summary.is_some());
-        is_ready.then_some(Self { noun: "package", all: rows.len(), accepted })
+        let builds = &view.inventory?.builds;
+        let accepted = builds.iter().filter(|build| outcome_name(&build.outcome) == "accepted");
+        Some(Self { all: builds.len(), accepted: accepted.count() })
     }
 }
 
@@ -91,7 +84,8 @@ pub(in crate::dashboard) fn overview(
     let size = usage.map_or_else(unknown, |usage| output::bytes(usage.bytes()));
     facts.push(Fact { label: "store size", value: size, link: None });
     html! {
-        p.lead { (summary(board, counts.as_ref(), problems)) }
+        p.lead { (summary(board, counts.as_ref())) }
+        (page::problems(problems))
         ul.facts {
             @for Fact { label, value, link } in &facts {
                 li {
@@ -103,8 +97,8 @@ pub(in crate::dashboard) fn overview(
         @if !board.programs.is_empty() { h2 { "Your programs" } (packages::table("Your programs", &board.programs)) }
         h2 { "Builders" }
         (attesters::table(view, false))
-        h2 { "Health" }
-        (page::lines(&health(view, status, problems)))
+        h2 { "Details" }
+        (page::lines(&details(view, status)))
         @if let Some(inventory) = inventory { (history(inventory)) }
         p.dim {
             "Version " (env!("CARGO_PKG_VERSION"))
@@ -137,19 +131,13 @@ fn history(inventory: &Inventory) -> Markup {
     }
 }
 
-fn summary(board: &Board, counts: Option<&Counts>, problems: &[String]) -> Markup {
+fn summary(board: &Board, counts: Option<&Counts>) -> Markup {
     html! {
-        @if !problems.is_empty() { span.error { "This machine has " (output::count(problems.len(), "problem")) ", listed below. " } }
-        @if board.is_partial { "The group's statements are still being downloaded. " }
-        @else if board.disagreements() == 0 { "No builders disagree. " } @else {
+        @if board.disagreements() == 0 { "No builders disagree. " } @else {
             "Please look at " a href="/disagreements" { (output::count(board.disagreements(), "disagreement")) } " between builders. "
         }
-        @if let Some(Counts { noun, all, accepted }) = counts {
-            "Your policy accepts " (accepted) " of the " (output::count(*all, noun))
-            @match &board.group {
-                Some(group) => { " of the group " (Plain(group.terms().name.as_str())) "." }
-                None => " that this machine knows.",
-            }
+        @if let Some(Counts { all, accepted }) = counts {
+            "Your policy accepts " (accepted) " of the " (output::count(*all, "build")) " that this machine knows."
         }
     }
 }
@@ -165,13 +153,11 @@ fn remark(text: &str) -> Line {
     Line::styled(Style::Dim, "·").and(format!(" {text}"))
 }
 
-fn health(view: &View<'_>, status: Option<&NodeStatus>, problems: &[String]) -> Vec<Line> {
-    let problem = |text| Line::styled(Style::Error, "✘").and(format!(" {text}"));
-    let mut lines = Vec::from_iter(problems.iter().map(problem));
-    lines.extend(status.map_or_else(
+fn details(view: &View<'_>, status: Option<&NodeStatus>) -> Vec<Line> {
+    let mut lines = status.map_or_else(
         || vec![remark("no node is running, so this machine serves nothing to others")],
         network,
-    ));
+    );
     lines.push(match view.board.equivocations.len() {
         0 => check(true, "no key has signed contradicting statements"),
         keys => {
@@ -181,9 +167,8 @@ fn health(view: &View<'_>, status: Option<&NodeStatus>, problems: &[String]) -> 
     lines.extend(free_space(view.store.home()).map(|free| {
         check(free >= DISK_FREE_MIN, &format!("{} free on the disk", output::bytes(free)))
     }));
-    // A group's members divide the work among themselves.
-    let inventory = view.inventory.filter(|_| view.board.group.is_none());
-    lines.extend(inventory.into_iter().flat_map(missing_votes).map(|text| check(false, &text)));
+    lines
+        .extend(view.inventory.into_iter().flat_map(missing_votes).map(|text| check(false, &text)));
     lines
 }
 

@@ -14,6 +14,7 @@ use node::{
     },
     shell::quote,
 };
+use protocol::name::Name;
 use report::{
     exit::{CliError, Code},
     output,
@@ -47,6 +48,8 @@ pub(in crate::dashboard) struct Wanted {
 pub(in crate::dashboard) struct Chosen {
     name: String,
     place: String,
+    /// The builder whose votes the reader has asked about.
+    member: Option<Name>,
     part: usize,
 }
 
@@ -69,13 +72,13 @@ fn place(listing: &Listing) -> String {
     }
 }
 
-fn address(listing: &Listing) -> String {
+pub(super) fn address(listing: &Listing) -> String {
     let mut query = url::form_urlencoded::Serializer::new(String::new());
     let query = query.append_pair("name", &listing.name).append_pair("place", &place(listing));
     format!("/package?{}", query.finish())
 }
 
-fn status(status: Status) -> Markup {
+pub(super) fn status(status: Status) -> Markup {
     let (style, word) = mark(status);
     page::styled(style, word)
 }
@@ -174,6 +177,7 @@ pub(in crate::dashboard) fn show(
         } @else {
             p.lead { "Under your policy, this package is " (status(package.status())) ". " (Plain(reason(package, deciding))) "." }
         }
+        @if let Some(member) = &chosen.member { p.card.evidence { (evidence(package, member)) } }
         @if deciding.is_contested() { p { a href={ "/disagreements/" (deciding.action) } { "Compare the outputs, and find out who is right" } } }
         @if let Some(description) = package.root().and_then(|root| root.description.as_ref()) { p.sentence { (Plain(description)) } }
         h2 { "Steps" }
@@ -181,6 +185,26 @@ pub(in crate::dashboard) fn show(
     };
     let version = package.version().map(|version| format!(" {}", output::plain(version)));
     Ok((name + &version.unwrap_or_default(), body))
+}
+
+/// Says how a member has voted, with a link to the step that shows it.
+fn evidence(package: &JudgedPackage, member: &Name) -> Markup {
+    let who = html! { span.sentence { strong { (Plain(builders([member]))) } } };
+    let link = |page: &str, step: &Step| html! { a href={ (page) (step.action) } { (Plain(step.name.as_str())) } };
+    let agrees = |step: &&Step| step.voters().any(|voter| voter == member);
+    let dissent = package.steps.iter().find(|step| step.dissenters().any(|voter| voter == member));
+    let gap = package.steps.iter().rev().find(|step| !agrees(step));
+
+    html! {
+        @if let Some(step) = dissent {
+            (who) " got other bytes in the step " (link("/disagreements/", step)) "."
+        } @else if let Some(step) = gap {
+            (who) " has voted for " (package.steps.iter().filter(agrees).count()) " of " (output::count(package.total, "step"))
+            ". No vote counts for " (link("/packages/", step)) "."
+        } @else if let Some(step) = package.steps.last() {
+            (who) " has voted for these bytes in every step up to " (link("/packages/", step)) "."
+        }
+    }
 }
 
 /// Lists the steps from the last to the first, with those that are not accepted before the others.
