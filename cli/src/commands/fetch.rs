@@ -7,10 +7,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use node::machine::build::signed_fetches::Awaited;
 use node::{
     ignored::Gap,
-    machine::{Call, FetchPlan, FetchRequest, own_vote::needs_own_vote},
+    machine::{
+        Call, FetchPlan, FetchRequest, build::signed_fetches::Awaited, own_vote::needs_own_vote,
+    },
     substitute,
     sync::Depth,
 };

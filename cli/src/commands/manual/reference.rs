@@ -1,6 +1,6 @@
 //! Generates docs/commands.md from the help texts.
 
-use std::{env, fs};
+use std::{collections::BTreeMap, env, fs};
 
 use clap::{Arg, Args as _, Command, CommandFactory as _};
 
@@ -50,11 +50,45 @@ fn lines(mut command: Command) -> Vec<String> {
     command.get_arguments().filter(is_listed).map(line).collect()
 }
 
-fn section(parent: &str, command: &Command, shared: &[Shared]) -> String {
+/// The options that earlier sections describe: each line, with the anchor of its section.
+type Described = BTreeMap<String, String>;
+
+/// Replaces the options that an earlier section describes in the same words with links to them.
+fn link_repeated(lines: Vec<String>, anchor: &str, described: &mut Described) -> String {
+    let mut text = String::new();
+    let mut links = Vec::new();
+    for line in lines {
+        let flag = line.split(['`', ' ']).find(|word| word.starts_with("--"));
+        let Some(flag) = flag.filter(|_| line.starts_with("* `-")) else {
+            text += &line;
+            continue;
+        };
+
+        if let Some(earlier) = described.get(&line) {
+            links.push(format!("[`{flag}`](#{earlier})"));
+        } else {
+            text += &line;
+            described.insert(line, anchor.to_owned());
+        }
+    }
+
+    if !links.is_empty() {
+        text += &format!("* Also {}\n", links.join(", "));
+    }
+    text
+}
+
+fn section(
+    parent: &str,
+    command: &Command,
+    shared: &[Shared],
+    described: &mut Described,
+) -> String {
     let name = format!("{parent} {}", command.get_name());
     if command.has_subcommands() {
-        return visible(command).map(|subcommand| section(&name, subcommand, shared)).collect();
+        return visible(command).map(|inner| section(&name, inner, shared, described)).collect();
     }
+
     let mut own = lines(command.clone());
     for (title, options) in shared {
         if options.iter().all(|option| own.contains(option)) {
@@ -62,8 +96,10 @@ fn section(parent: &str, command: &Command, shared: &[Shared]) -> String {
             own.push(format!("* [{title} options](#{}-options)\n", title.to_lowercase()));
         }
     }
+
     let about = command.get_about().unwrap_or_default();
-    format!("\n### {name}\n\n{about}.\n\n{}", own.concat()).trim_end().to_owned() + "\n"
+    let options = link_repeated(own, &name.replace(' ', "-"), described);
+    format!("\n### {name}\n\n{about}.\n\n{options}").trim_end().to_owned() + "\n"
 }
 
 #[test]
@@ -85,13 +121,13 @@ fn reference_matches_help_texts() {
         ("Build", lines(BuildArgs::augment_args(Command::new("")))),
     ];
     let mut page = START.to_owned();
+    let mut described = Described::new();
     for (title, names) in GROUPS {
         page += &format!("\n## {title} commands\n");
-        page.extend(
-            names
-                .iter()
-                .map(|name| section("assize", root.find_subcommand(name).unwrap(), &shared)),
-        );
+        for name in names {
+            let command = root.find_subcommand(name).unwrap();
+            page += &section("assize", command, &shared, &mut described);
+        }
     }
     for (title, options) in shared {
         page += &format!("\n## {title} options\n\n{}", options.concat());
