@@ -172,6 +172,7 @@ impl WholeConfig {
         patterns
             .map(within("watch.packages"))
             .chain(hosts.map(within("fetch.privateHosts")))
+            .chain(self.policy.iter().flat_map(typed::policy_doubts))
             .collect()
     }
 

@@ -28,6 +28,9 @@ pub const FILE: &str = access::pins::TOOLS_FILE;
 /// The directory beside [`FILE`], with one file for each tool.
 pub const DIRECTORY: &str = access::pins::TOOLS_DIRECTORY;
 
+/// Maximum number of entries in that directory.
+const ENTRIES_MAX: usize = 1000;
+
 #[derive(Clone, PartialEq)]
 pub struct Tools {
     pub directory: PathBuf,

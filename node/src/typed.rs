@@ -10,8 +10,6 @@ use protocol::{glob::Glob, name::Name};
 use serde_json::{Value, json};
 use trust::roster::{EVERYONE, Roster};
 
-use crate::machine::error::extra::ExtraError;
-
 /// The fields of a policy whose entries each have a pattern and a rule.
 const POLICY_LISTS: [&str; 2] = ["overrides", "exemptions"];
 
@@ -132,12 +130,9 @@ pub fn roster_doubts(roster: &Roster) -> Vec<String> {
     doubts
 }
 
-/// Fails if a changed roster has a doubt that is not among the `known` ones.
-pub fn refuse_new_doubts(roster: &Roster, known: &[String]) -> crate::machine::Result<()> {
-    match roster_doubts(roster).into_iter().find(|doubt| !known.contains(doubt)) {
-        Some(doubt) => Err(ExtraError::Doubtful(doubt).into()),
-        None => Ok(()),
-    }
+/// Returns a doubt about a changed roster that is not among the `known` ones.
+pub fn new_doubt(roster: &Roster, known: &[String]) -> Option<String> {
+    roster_doubts(roster).into_iter().find(|doubt| !known.contains(doubt))
 }
 
 /// Returns the reason why a path for a permission probably means something else than it says. A

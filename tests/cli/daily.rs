@@ -248,7 +248,7 @@ fn monitoring_shows_equivocation_of_own_key() {
     wait_until(|| get(sandbox, "/metrics").contains("\nassize_keys_equivocated 1\n"));
     let metrics = get(sandbox, "/metrics");
     assert!(metrics.contains("\nassize_own_key_invalid 1\n"), "{metrics}");
-    let pages = page("guides/operate.md") + &page("upgrading.md");
+    let pages = page("monitoring.md") + &page("upgrading.md");
     for line in metrics.lines().filter_map(|line| line.strip_prefix("# TYPE assize_")) {
         let name = line.replace(" counter", "_total").replace(" gauge", "");
         assert!(pages.contains(&format!("`{name}`")), "{name} is not documented");

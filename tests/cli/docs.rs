@@ -178,7 +178,7 @@ fn command_error(line: &str) -> Option<String> {
     let name = words.first().filter(|word| is_name(word) && !word.starts_with('-'))?;
     let Some(mut text) = help(&[name]) else { return Some(format!("no command `{name}`")) };
     if let Some(subcommand) =
-        words.get(1).filter(|word| is_name(word) && text.contains("\nCommands:\n"))
+        words.get(1).filter(|word| is_name(word) && text.contains(" <COMMAND>\n"))
     {
         match help(&[name, subcommand]) {
             Some(help) => text = help,

@@ -37,7 +37,11 @@ fn origin_of_a_file_passes_to_everything_that_is_made_with_it() {
         &["verify", "result/text", ".", "--attribute", "app"],
     ] {
         let said = sandbox.ok(command);
-        assert!(said.contains("prebuilt: Compiled by Alice (library.o)"), "{said}");
+        let declared = match command[0] {
+            "why" => "prebuilt tools: library.o;",
+            _ => "prebuilt: Compiled by Alice (library.o)",
+        };
+        assert!(said.contains(declared), "{said}");
         assert!(said.contains("origin is not declared (files.wasm)"), "{said}");
     }
     let files = ["files.wasm".into(), "https://example.org/tool.wasm".into()].into();

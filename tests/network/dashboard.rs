@@ -24,6 +24,8 @@ use tests::{
     run_required,
 };
 
+use crate::groups::{club::Club, servers::Host};
+
 const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 
 /// HTML that the browser must not interpret.
@@ -144,9 +146,84 @@ fn action(machine: &Machine, attribute: &str) -> ActionId {
     shown["data"]["action"].as_str().and_then(|action| action.parse().ok()).expect("an action")
 }
 
+/// The pages that a browser has seen, as `look.mjs` reports them.
+struct Visit {
+    pages: Vec<Value>,
+}
+
+impl Visit {
+    /// Opens all pages of a dashboard in Chromium, and fails if one has a problem.
+    fn new(url: &str) -> Self {
+        let look = Script::new("network/browser", "look.mjs");
+        let chromium = std::env::var_os("CHROMIUM")
+            .map_or_else(|| PathBuf::from("/usr/bin/chromium"), PathBuf::from);
+        let mut version = Command::new(&chromium);
+        version.arg("--version");
+        run_required(
+            version,
+            "chromium (Debian: chromium; set the environment variable CHROMIUM to use another one)",
+        );
+        let mut command = look.command();
+        command.arg(url.trim()).env("CHROMIUM", chromium);
+        // If this variable is set, the script saves screenshots to the given directory. See
+        // the manual.
+        command.args(std::env::var_os("ASSIZE_SCREENSHOTS"));
+        let output = command.output().expect("Node.js starts");
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{errors}");
+        let pages: Vec<Value> = output
+            .stdout
+            .split(|b| *b == b'\n')
+            .filter_map(|line| serde_json::from_slice(line).ok())
+            .collect();
+        let pages_with_errors: Vec<_> =
+            pages.iter().filter(|page| page["wrong"] != Value::Array(vec![])).collect();
+        assert!(
+            pages_with_errors.is_empty(),
+            "{}",
+            serde_json::to_string_pretty(&pages_with_errors).expect("JSON")
+        );
+        Self { pages }
+    }
+
+    fn text(&self, name: &str) -> &str {
+        let page = self.pages.iter().find(|page| page["name"] == name);
+        page.and_then(|page| page["text"].as_str()).unwrap_or_else(|| panic!("no page `{name}`"))
+    }
+}
+
 #[test]
 #[ignore = "run `.ci/test tests/browsers`"]
-#[allow(clippy::too_many_lines, reason = "one visit checks all pages")]
+fn browser_opens_on_the_group() {
+    let club = Club::new(Host::plain());
+    club.found();
+    club.lie("carol");
+    club.ok("cp -r set work; sed -i \"s/'a', 'first'/'tool', 'own'/\" work/build.jsonnet; alice build -f work a --share
+        push carol; new_version 2.0; change --packages set --member erin=$(erin key show)
+        push alice; join dave; dave audit list; dave build -f work a");
+
+    let dave = club.machine("dave");
+    HttpClient::new(&dave).wait_for_text("/", "b: carol got other bytes");
+    let visit = Visit::new(&dave.sandbox.ok(["dashboard"]));
+
+    // The text has no colours, and the browser without JavaScript sees the same.
+    for page in ["overview", "overview-plain"] {
+        let text = visit.text(page);
+        let rows = Vec::from_iter(text.lines().filter(|line| line.contains('\t')));
+        let cells = |row: &str| String::from_iter(row.split('\t').skip(1));
+        assert_eq!(rows[0], "Package\talice\tbob\tcarol\terin", "{text}");
+        assert!(rows[1].starts_with("b ") && cells(rows[1]) == "✔✔✘○", "{text}");
+        assert!(rows[2..4].iter().all(|row| cells(row) == "✔✔✔○"), "{text}");
+        assert!(text.contains("Users get new packages from"), "{text}");
+        assert!(text.contains("Recent commits") && text.contains("built by alice"), "{text}");
+        assert!(text.contains("erin has not voted yet"), "{text}");
+    }
+    assert!(visit.text("cell-dissents").contains("carol"));
+    assert!(visit.text("cell-missing").contains("erin"));
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/browsers`"]
 fn browser_shows_all_pages_without_errors() {
     let ([_alice, _mallory, carol], hostile_action) = machines_with_disputes();
     let asker = HttpClient::new(&carol);
@@ -156,40 +233,8 @@ fn browser_shows_all_pages_without_errors() {
     asker.wait_for_text("/disagreements", "alice, self ≠ mallory");
     // Carol has not built `a`, so its name comes from Alice.
     asker.wait_for_text("/packages", ">a (according to a peer)<");
-    let look = Script::new("network/browser", "look.mjs");
-    let chromium = std::env::var_os("CHROMIUM")
-        .map_or_else(|| PathBuf::from("/usr/bin/chromium"), PathBuf::from);
-    let mut version = Command::new(&chromium);
-    version.arg("--version");
-    run_required(
-        version,
-        "chromium (Debian: chromium; set the environment variable CHROMIUM to use another one)",
-    );
-    let url = carol.sandbox.ok(["dashboard"]);
-    let mut command = look.command();
-    command.arg(url.trim()).env("CHROMIUM", chromium);
-    // If this variable is set, the script saves screenshots to the given directory. See
-    // the manual.
-    command.args(std::env::var_os("ASSIZE_SCREENSHOTS"));
-    let output = command.output().expect("Node.js starts");
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{errors}");
-    let pages: Vec<Value> = output
-        .stdout
-        .split(|b| *b == b'\n')
-        .filter_map(|line| serde_json::from_slice(line).ok())
-        .collect();
-    let pages_with_errors: Vec<_> =
-        pages.iter().filter(|page| page["wrong"] != Value::Array(vec![])).collect();
-    assert!(
-        pages_with_errors.is_empty(),
-        "{}",
-        serde_json::to_string_pretty(&pages_with_errors).expect("JSON")
-    );
-    let text = |name: &str| {
-        let page = pages.iter().find(|page| page["name"] == name);
-        page.and_then(|page| page["text"].as_str()).unwrap_or_else(|| panic!("no page `{name}`"))
-    };
+    let visit = Visit::new(&carol.sandbox.ok(["dashboard"]));
+    let text = |name| visit.text(name);
     for (page, expected) in [
         ("overview", "disagreements"),
         ("packages", "double"),

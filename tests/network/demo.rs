@@ -11,6 +11,7 @@ fn user_gets_a_program_by_quorum_and_the_audit_names_the_cheat() {
     for text in [
         "alice and bob got the same bytes",
         "dave$ numbers cubes\n    1 8 27 64\n",
+        "error: `numbers` is disputed; nothing was downloaded",
         "+++ out (carol)",
         "function ",
         "i32.sub",
@@ -19,7 +20,7 @@ fn user_gets_a_program_by_quorum_and_the_audit_names_the_cheat() {
         assert!(story.contains(text), "no `{text}`\n{story}");
     }
     assert!(
-        story.lines().count() <= 24 && story.lines().all(|line| line.chars().count() <= 100),
+        story.lines().count() <= 28 && story.lines().all(|line| line.chars().count() <= 100),
         "{story}"
     );
 
@@ -76,7 +77,8 @@ fn demo_prints_expected_results_and_cleans_up() {
         "{}",
         output.out
     );
-    assert_eq!(output.err, "");
+    let is_progress = |line: &str| line.contains(" working on ") || line.contains(" reading the ");
+    assert!(output.err.lines().all(is_progress), "{}", output.err);
     // No files or processes are left.
     assert_eq!(std::fs::read_dir(temp.path()).expect("a directory").count(), 0);
     let belongs_to_demo = |process: &std::fs::DirEntry| {

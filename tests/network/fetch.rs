@@ -39,7 +39,7 @@ fn two_of_three_votes_allow_download() {
         let nar = alice.sandbox.build(attribute);
         let output = dave.sandbox.run(["fetch", attribute]);
         assert_eq!(output.code, 10, "{}", output.err);
-        assert!(output.err.contains("not enough trusted builders agree"), "{}", output.err);
+        assert!(output.err.contains("not enough votes yet"), "{}", output.err);
         assert_eq!(bob.sandbox.build(attribute), nar);
         let planned = dave.sandbox.run(["fetch", attribute, "--dry-run", "--wait", "60"]);
         assert_eq!(planned.code, 0, "{}", planned.err);

@@ -16,8 +16,8 @@ fn club() -> Club {
 fn newcomer_is_asked_once_and_builds_nothing() {
     let club = club();
     club.exits(1, "dave join $(cat link)")
-        .has("1 of 1 admin")
-        .has("2 operators would have to lie")
+        .has("the admin, alice,")
+        .has("2 members together")
         .has("--yes");
     club.exits(1, "echo n | script -qec \"assize --home dave join '$(cat link)'\" /dev/null");
     club.exits(4, "dave group show");
@@ -50,7 +50,7 @@ fn threshold_of_admins_changes_the_members() {
     .has("+ member    erin");
     club.ok("alice group draft >other; for who in alice bob; do $who group sign other -y; done; carol group sign 3 -y; carol join 3; push carol");
     club.exits(12, "carol group sign other -y").has("does not follow version 3");
-    club.exits(10, "dave fetch b").has("bob has built it; carol or erin must agree");
+    club.exits(10, "dave fetch b").has("bob has built it; waiting for carol or erin");
     club.ok("dave trust list").lacks("alice");
     club.exits(11, "put alice/group/3 other; join erin").has("two different documents");
     club.exits(1, "dave join other -y").has("group leave");
@@ -138,7 +138,7 @@ fn guide_for_a_group_of_one_works() {
 fn commands_of_the_guides_work() {
     let club = Club::new(Host::nginx(""));
     let people = ["alice", "bob", "carol", "dave"];
-    for page in ["start-group", "join"] {
+    for page in ["start-group", "admin", "join"] {
         let text = fs::read_to_string(repository().join(format!("docs/guides/{page}.md"))).unwrap();
         // `tests/network/lab` follows the sections about nodes.
         let text = text.rsplit("## Use mirrors").next().unwrap();

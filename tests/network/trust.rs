@@ -143,7 +143,9 @@ impl Workspace {
 fn manual_commands_have_documented_output() {
     let manual = fs::read_to_string(repository().join("docs/guides/trust.md")).unwrap();
     let workspace = Workspace::new(blocks(&manual, "jsonnet")[0]);
-    let commands = commands(&manual, &["alice", "bob", "carol", "dave"]);
+    // The story goes on with a liar. Readers cannot play him, so `forge` stands for that.
+    let story = format!("{manual}```console\n{}```\n", include_str!("trust_session.txt"));
+    let commands = commands(&story, &["alice", "bob", "carol", "dave"]);
     assert!(commands.len() > 30, "only {} commands were found", commands.len());
     for command in commands {
         let person = command.person;

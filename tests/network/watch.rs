@@ -53,7 +53,7 @@ fn rebuild_request_gets_missing_votes() {
     let output = dave.sandbox.run(["fetch", "small", "--wait", "120"]);
     assert_eq!(output.code, 0, "{}", output.err);
     assert!(output.out.starts_with(&small), "{}", output.out);
-    assert!(output.err.contains("asking the rebuilders"), "{}", output.err);
+    assert!(output.err.contains("asking the builders"), "{}", output.err);
     let names: Vec<_> = (0..2).map(|_| bob.wait_for_event("rebuilt")["name"].clone()).collect();
     assert_eq!(names, ["large", "small"]);
     // Rebuild requests from unknown keys are ignored.
@@ -255,7 +255,7 @@ fn false_attestations_are_detected() {
     // The attester name and the package patterns limit which actions are rebuilt.
     let carol = machine(&[("alice", &alice), ("mallory", &mallory)]);
     let filtered =
-        carol.sandbox.run(["watch", "alice", "--package", "[!b]", "--package", "a*", "--once"]);
+        carol.sandbox.run(["watch", "alice", "--package", "?b", "--package", "a*", "--once"]);
     assert!(filtered.err.contains(&format!("not watched: b {b}")), "{}", filtered.err);
     assert_eq!(carol.sandbox.ok(["attest", "list", "self"]).lines().count(), 1);
     // Actions with enough votes are not rebuilt.

@@ -215,9 +215,10 @@ fn packages_are_changed_by_inheritance() {
     assert_eq!(sandbox.json(&["build", "--all", "twice"])[1]["attribute"], "twice.check");
     let about = json!({ "license": "ISC", "homepage": null, "prebuilt": "Compiled by Alice" });
     assert_eq!(sandbox.json(&["show", "same"])["about"], about);
-    for command in ["show", "why"] {
+    for command in ["show", "who-can-fool-me"] {
         assert!(sandbox.ok([command, "tool"]).contains("prebuilt: Compiled by Alice"));
     }
+    assert!(sandbox.ok(["why", "tool"]).contains("prebuilt tools: "));
     sandbox.script("assize install -f . twice; command -v twice");
     sandbox.fails(&["build", "broken"], 3, &["package `tool`", "expected a derivation"]);
 }

@@ -31,7 +31,7 @@ pub fn request(current: &Document) -> String {
     format!("version {number} of the group changes who decides, and needs your approval; {REVIEW}")
 }
 
-/// Like [`request`], for a member with these keys, whom the change may remove.
+/// Like [`request`], for a member with these keys. The change may remove that member.
 #[doc(hidden)]
 pub fn request_to(own: &[AttesterKey], current: &Document) -> String {
     if current.member(own).is_some() {

@@ -16,20 +16,19 @@ pub fn lines(all: &[Prebuilt]) -> Vec<String> {
     all.iter().map(|prebuilt| format!("prebuilt: {}", describe(prebuilt))).collect()
 }
 
-/// Returns one line for all origins, in which Assize's own tools are only counted.
+/// Returns one line for all files with a declared origin, and the usual one for the others.
 pub(crate) fn summary(all: &[Prebuilt]) -> Vec<String> {
-    let is_own = |prebuilt: &&Prebuilt| {
-        prebuilt.origin.as_ref().is_some_and(|origin| origin.contains("by the Assize project"))
-    };
-    let (own, others): (Vec<_>, Vec<_>) = all.iter().partition(is_own);
+    let (declared, undeclared): (Vec<_>, Vec<_>) =
+        all.iter().cloned().partition(|prebuilt| prebuilt.origin.is_some());
 
-    let mut parts = Vec::from_iter(others.iter().flat_map(|prebuilt| prebuilt.files.clone()));
-    if let own @ 1.. = own.iter().map(|prebuilt| prebuilt.files.len()).sum::<usize>() {
-        parts.push(format!("{own} of Assize's own"));
+    let mut summary = lines(&undeclared);
+    if !declared.is_empty() {
+        let files = list(declared.iter().flat_map(|prebuilt| &prebuilt.files));
+        summary.push(escape_line(&format!(
+            "prebuilt tools: {files}; `assize who-can-fool-me` names their makers"
+        )));
     }
-    let line =
-        format!("prebuilt tools: {}; `assize who-can-fool-me` names their makers", list(&parts));
-    Vec::from_iter((!parts.is_empty()).then(|| escape_line(&line)))
+    summary
 }
 
 /// Names the prebuilt files, with a reminder of what that means.

@@ -272,7 +272,11 @@ pub(crate) struct Rollback {
 
 impl Rollback {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        print_switch(context, &context.call().rollback(self.generation)?)?;
+        let switch = context.call().rollback(self.generation)?;
+        print_switch(context, &switch)?;
+        if let Some(number) = switch.generation.filter(|_| !context.json) {
+            context.tell(&format!("now at generation {number}"));
+        }
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -254,7 +254,8 @@ mod tests {
 
         for (name, groups) in SUBCOMMANDS {
             let subcommands = root.find_subcommand(name).unwrap().get_subcommands();
-            assert_eq!(names(&groups), subcommands.map(Command::get_name).collect(), "{name}");
+            let visible = subcommands.filter(|command| !command.is_hide_set());
+            assert_eq!(names(&groups), visible.map(Command::get_name).collect(), "{name}");
         }
     }
 }

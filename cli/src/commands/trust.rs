@@ -143,7 +143,9 @@ impl TrustCommand {
                         }
                     }
                     roster.add(name.clone(), attester)?;
-                    node::typed::refuse_new_doubts(roster, &known_doubts)?;
+                    if let Some(doubt) = node::typed::new_doubt(roster, &known_doubts) {
+                        return Err(CliError::new(Code::Usage, doubt));
+                    }
                     Ok(own.map_or(Ok(()), |own| roster.check_own(&own))?)
                 })?;
                 print(context, |other| *other == name)?;

@@ -33,6 +33,12 @@ pub struct Config {
     pub retry_delay: Duration,
 }
 
+impl Config {
+    pub(crate) fn check_online(&self, name: &str) -> Result<(), crate::FetchError> {
+        if self.offline { Err(crate::FetchError::Offline { name: name.into() }) } else { Ok(()) }
+    }
+}
+
 impl Default for Config {
     fn default() -> Self {
         Self {

@@ -6,7 +6,11 @@ use std::{fs, path::Path, sync::atomic::AtomicBool};
 use protocol::sri::{Algorithm, Sri};
 
 use crate::cargo::{NAME, REGISTRY, cached_copies, client, download_yanked, write};
-use crate::{Config, FetchError, client::Client, newest, partial::disk_error};
+use crate::{
+    Config, FetchError,
+    client::Client,
+    partial::{disk_error, hash_path},
+};
 
 static NEVER: AtomicBool = AtomicBool::new(false);
 
@@ -77,7 +81,8 @@ impl Registry<'_> {
         let line = info.lines().rev().find_map(|line| line.strip_prefix("version: "));
         let version = line.and_then(|line| line.split(' ').next()).unwrap_or(version);
         let copies = cached_copies(name, version).into_iter();
-        let hashes = copies.map(|copy| newest::hash(&copy, Algorithm::Sha256));
+        let hashes =
+            copies.map(|copy| hash_path(Algorithm::Sha256, &copy, &AtomicBool::new(false)));
         let mut hashes = hashes.collect::<Result<Vec<_>, _>>()?;
         hashes.dedup();
         Ok(match hashes.pop() {
@@ -137,7 +142,7 @@ fn project<'c>(
     config: &Config,
     scratch: &'c Path,
 ) -> Result<Client<'c>, FetchError> {
-    newest::check_online(config, location)?;
+    config.check_online(location)?;
     let client = client(location, scratch, config)?;
     let manifest = format!(
         "[workspace]\n[lib]\npath = \"lib.rs\"\n\

@@ -294,7 +294,7 @@ impl Repository<'_> {
     fn fetch(&self, request: &Request) -> Result<String, FetchError> {
         let Request { url, revision, is_foreign, .. } = request;
         if !is_on_disk(url) {
-            newest::check_online(self.config, self.location)?;
+            self.config.check_online(self.location)?;
         }
         let (url, redirects) = match is_foreign {
             true => {

@@ -58,7 +58,7 @@ pub fn location(
     scratch: &Path,
 ) -> Result<Location, FetchError> {
     let Some((name, version)) = package(old) else { return Ok(old.clone()) };
-    check_online(config, name)?;
+    config.check_online(name)?;
     let (newest, file) = match old {
         Location::Pypi { file, .. } => {
             let unknown = partial::hash(Algorithm::Sha256, b"");
@@ -91,7 +91,7 @@ pub fn fetch(
     scratch: &Path,
 ) -> Result<Option<(Location, Sri)>, FetchError> {
     if let Location::Debian { source, file } = old {
-        check_online(config, source.as_str())?;
+        config.check_online(source.as_str())?;
         let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
         return debian::newest(source.as_str(), file.as_str(), scratch, &mut job);
     }
@@ -117,7 +117,7 @@ pub fn commit(
     if is_commit(reference) {
         return Ok(Some(reference.into()));
     }
-    check_online(config, repository)?;
+    config.check_online(repository)?;
     let list = references(&format!("{repository}.git"), config)?.list;
     let list = String::from_utf8_lossy(&list);
     // Each line is a length, a commit, a space and a name (gitprotocol-http(5)).
@@ -167,10 +167,6 @@ pub fn download(
 /// Returns the hash of a downloaded file.
 pub fn hash(path: &Path, algorithm: Algorithm) -> Result<Sri, FetchError> {
     partial::hash_path(algorithm, path, &NEVER)
-}
-
-pub(super) fn check_online(config: &Config, name: &str) -> Result<(), FetchError> {
-    if config.offline { Err(FetchError::Offline { name: name.into() }) } else { Ok(()) }
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ pub fn without_secrets(url: &str) -> String {
 
 impl Service {
     pub fn new(config: &Config, address: &str) -> Result<Self, FetchError> {
-        crate::newest::check_online(config, address)?;
+        config.check_online(address)?;
         let own = config.mirrors.rewrite(address);
         let base = http::parse(own.as_deref().unwrap_or(address))?;
         Ok(Self { web: Web::new(config, own.map(|_| &base)), base })

@@ -47,7 +47,7 @@ impl Stamp {
     }
 
     /// Returns the stamp in a file, unless it has none or a blank one.
-    pub fn of(file: &[u8]) -> Option<Self> {
+    pub fn from_executable(file: &[u8]) -> Option<Self> {
         Self::parse(&file[locate(file)?]).filter(|stamp| *stamp != Self::default())
     }
 
@@ -153,7 +153,7 @@ mod tests {
             "\0release=a\n",
         ];
         for lines in refused {
-            assert_eq!(Stamp::of(&file(lines)), None, "{lines:?}");
+            assert_eq!(Stamp::from_executable(&file(lines)), None, "{lines:?}");
             assert!(!is_repeated(&file(""), &file(lines), None), "{lines:?}");
         }
     }
@@ -169,7 +169,10 @@ mod tests {
     fn longest_stamp_has_no_zeros() {
         let address = "a".repeat(BYTES - MARK.len() - "release=\n".len());
         let published = file(&format!("release={address}\n"));
-        assert_eq!(Stamp::of(&published).and_then(|stamp| stamp.release), Some(address));
+        assert_eq!(
+            Stamp::from_executable(&published).and_then(|stamp| stamp.release),
+            Some(address)
+        );
         assert!(is_repeated(&file(""), &published, Some("0a1b2c3d")));
     }
 }

@@ -135,7 +135,9 @@ impl Admin {
 
         let known_doubts = typed::roster_doubts(&members);
         add_members(machine, &mut members, changes, current.is_none())?;
-        typed::refuse_new_doubts(&members, &known_doubts)?;
+        if let Some(doubt) = typed::new_doubt(&members, &known_doubts) {
+            return Err(ExtraError::Doubtful(doubt).into());
+        }
         for new in changes.members.iter().flat_map(|member| &member.node).chain(&additions.nodes) {
             // A ticket that does not parse leads to no node, so it is dropped too.
             terms.peers.retain(|old| old.parse().is_ok_and(|old: Ticket| old.node != new.node));

@@ -9,7 +9,7 @@ use std::{
 use local::document;
 
 use super::{
-    Conflicts, DIRECTORY, FILE, Fault, Tool, Tools,
+    Conflicts, DIRECTORY, ENTRIES_MAX, FILE, Fault, Tool, Tools,
     formats::{self, MARKER, Named, Top},
     merging::{self, Merged, Sides},
     nearest,
@@ -18,9 +18,6 @@ use super::{
 
 /// Maximum size of all pinned tools in the directory, in bytes. The hook reads them at each prompt.
 const DIRECTORY_BYTES_MAX: usize = 1 << 20;
-
-/// Maximum number of entries in the directory.
-pub(super) const ENTRIES_MAX: usize = 1000;
 
 /// An empty file, because Git does not keep a directory without files.
 const KEEP: &str = ".keep";

@@ -10,8 +10,7 @@ use protocol::name::Name;
 use run::profile::Owners;
 
 use super::{
-    DIRECTORY,
-    files::ENTRIES_MAX,
+    DIRECTORY, ENTRIES_MAX,
     reading::{damaged, read_file},
 };
 

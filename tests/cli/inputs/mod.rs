@@ -4,6 +4,7 @@ mod checkouts;
 mod finding;
 mod messages;
 mod saved;
+mod typed;
 
 use tests::Sandbox;
 

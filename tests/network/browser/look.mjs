@@ -57,7 +57,7 @@ async function checkPage (view, name) {
   await page.setViewportSize(PHONE)
   const width = await page.evaluate(() => document.documentElement.scrollWidth)
   if (width > PHONE.width) wrong.push(`${width} pixels wide on a phone`)
-  if (screenshots) await page.screenshot({ path: join(screenshots, `${name}-phone.png`) })
+  if (screenshots) await page.screenshot({ path: join(screenshots, `${name}-phone.png`), fullPage: name === 'overview' })
   await page.setViewportSize(WIDE)
   await report(view, name)
 }
@@ -91,6 +91,15 @@ const pages = await page.locator('header nav a').evaluateAll(links => links.map(
 for (const [name, address] of pages) {
   await page.goto(address)
   await checkPage(view, name.toLowerCase())
+}
+
+// In a group, from each kind of cell in the first page's picture to its evidence.
+for (const kind of ['agrees', 'missing', 'dissents']) {
+  await page.goto(`${origin}/`)
+  const cell = page.locator(`.picture a.${kind}`).first()
+  if (await cell.count() === 0) continue
+  await cell.click()
+  await checkPage(view, `cell-${kind}`)
 }
 
 // From each disagreement to the differences between the outputs.

@@ -25,7 +25,7 @@ fn hidden_dissent_or_revocation_shows_after_thirty_days() {
     club.ok("carol key revoke -o revocation; carol attest import revocation");
 
     club.ok("sign +719h alice bob; later=+719h dave fetch b").lacks("stale");
-    club.ok("later=+721h dave fetch b").has("stale members, whose votes do not count: carol");
+    club.ok("later=+721h dave fetch b").has("that their votes do not count: carol");
 }
 
 #[test]

@@ -102,7 +102,7 @@ fn workflow_builds_a_tag_and_its_release_waits_for_a_member() {
     }
 
     let release = format!("{start}; export ASSIZE_HOME=$TOP/erin\n{wait}");
-    club.exits(10, &release.replace("18000", "1")).has("ci has built it; alice or bob must agree");
+    club.exits(10, &release.replace("18000", "1")).has("ci has built it; waiting for alice or bob");
     club.ok(&format!("alice watch --once; push alice; {release}cmp ../dist/bin/app.wasm app.wasm"));
     club.ok("dave install ci/app@2.0").lacks(" built");
 }

@@ -80,10 +80,8 @@ fn programs_follow_their_groups_even_after_leaving() {
     let club = two_groups();
     club.ok("dave install app public:extra; deliver 2.0; release 7.7");
     club.ok("dave outdated").has("app  1.0 → 2.0").has("extra  6.6 → 7.7");
-    club.ok("dave upgrade")
-        .has("changed app  1.0 → 2.0")
-        .has("changed extra  6.6 → 7.7")
-        .has("generation 2");
+    club.ok("dave upgrade").has("changed app  1.0 → 2.0").has("changed extra  6.6 → 7.7");
+    club.ok("dave generations").has("* 2  ");
     club.ok("dave why extra; dave why dave/bin/extra; dave sbom extra").has("erin").lacks("alice");
     club.ok("dave rollback; dave store gc; dave list; code dave/bin/extra")
         .has("exit 43")

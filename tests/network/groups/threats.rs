@@ -98,8 +98,7 @@ fn hiding_everywhere_makes_a_member_stale(club: &Club) {
         "who-can-fool-me",
         "group show",
     ] {
-        club.ok(&format!("later=+4d dave {command}"))
-            .has("stale members, whose votes do not count: carol");
+        club.ok(&format!("later=+4d dave {command}")).has("that their votes do not count: carol");
     }
     club.sandbox.write(
         "all.json",

@@ -78,7 +78,7 @@ fn change_does_what_its_review_shows() {
     review("--fresh 7d").has("+ policy    votes count for 7 days");
     club.ok("echo '+ { late: $.app }' >>set/build.jsonnet; alice -q --json group show | jq -r .data.link >link; join dave; dave search")
         .has("app 1.0  (group builds it)").has("(you build it)");
-    review("--packages set").has("+ packages  1 package in the set").lacks("builds  ");
+    review("--packages set").has("+ packages  1 package, ").lacks("builds  ");
     club.exits(4, "dave install late").has("next set").lacks("build.jsonnet");
     review("--only . --delay 0s").has("+ builds    a, b, late");
     club.ok("dave install late").lacks(" built");

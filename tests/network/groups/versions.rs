@@ -38,20 +38,21 @@ pub(super) fn team(programs: &str) -> Club {
 fn admin_and_users_see_each_changed_package() {
     let club = team("fmt=1.0 lint=1.0 old=1.0 same=1.0");
     club.ok("join erin; join bob; dave install fmt");
-    let expected = ["fmt 1.0 → 2.0", "new 0.1 is added", "old 1.0 is removed", "waiting until 20"];
+    let listed = ["fmt 1.0 → 2.0", "new 0.1 is added", "old 1.0 is removed", "waiting until 20"];
+    let news = ["fmt 1.0 → 2.0", "new is new", "old is dropped", "from 20"];
     let review = club.ok("offer fmt=2.0 lint=1.0=patched new=0.1 same=1.0; publish");
     review
         .has("lint 1.0, another build")
         .has("1 changed file: project/build.jsonnet")
         .lacks("same 1.0");
-    for said in [
-        review,
-        club.ok("erin search"),
-        club.ok("renew; bob join \"$(cat link)\""),
-        club.ok("carol join \"$(cat link)\" -y"),
-        club.ok("dave -q group show"),
-        club.ok("dave outdated"),
-        club.ok("dave upgrade"),
+    for (said, expected) in [
+        (review, listed),
+        (club.ok("erin search"), news),
+        (club.ok("renew; bob join \"$(cat link)\""), news),
+        (club.ok("carol join \"$(cat link)\" -y"), news),
+        (club.ok("dave -q group show"), listed),
+        (club.ok("dave outdated"), listed),
+        (club.ok("dave upgrade"), news),
     ] {
         for line in expected {
             said.has(line);
@@ -62,8 +63,8 @@ fn admin_and_users_see_each_changed_package() {
     club.ok("dave --json group show | jq -c '.data.waiting.packages[0]'")
         .has(r#""before":"1.0""#)
         .has(r#""after":"2.0""#);
-    club.ok("publish --delay 0s; erin search").has("is due:\n  fmt 1.0 → 2.0");
-    club.ok("dave upgrade").has("changed fmt  1.0 → 2.0").lacks("new package set is waiting");
+    club.ok("publish --delay 0s; erin search").has("fmt 1.0 → 2.0").lacks("from 20");
+    club.ok("dave upgrade").has("changed fmt  1.0 → 2.0").lacks("from 20");
 }
 
 #[test]

@@ -230,7 +230,7 @@ fn print(
 
 fn stamp_of(form: &Form) -> Option<Stamp> {
     let Form::File(content) = form else { return None };
-    Stamp::of(content)
+    Stamp::from_executable(content)
 }
 
 /// Shows the part of the file that comes from its publisher instead of the source.

@@ -186,8 +186,7 @@ impl Ends {
     ) {
         self.inputs.extend(build.inputs.values());
 
-        let others =
-            dispute.claim_statuses().into_iter().filter(|(voter, ..)| voter.as_str() != SELF);
+        let others = dispute.claim_statuses().filter(|(voter, ..)| voter.as_str() != SELF);
         let Some(time) = others.filter_map(|(_, claimant, _)| claimant.time).min() else { return };
         let sides = &verdict.reasoning.sides;
         let votes = sides.iter().take(1).flat_map(|side| &side.votes);

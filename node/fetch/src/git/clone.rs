@@ -9,7 +9,7 @@ use std::{
 };
 
 use super::{Entry, LIST_BYTES_MAX, NEVER, Origin, Repository, is_on_disk, missing};
-use crate::{Config, FetchError, client::Client, error::GIT, newest, partial::disk_error};
+use crate::{Config, FetchError, client::Client, error::GIT, partial::disk_error};
 
 /// Maximum number of requests for missing objects. A tree can name further missing ones.
 const FETCHES_MAX: usize = 2;
@@ -90,7 +90,7 @@ impl Repository<'_> {
 
             let remote = clone.remote();
             if !is_on_disk(&remote) {
-                newest::check_online(self.config, &super::shown(&remote))?;
+                self.config.check_online(&super::shown(&remote))?;
             }
             let fetch = ["-c", "fetch.negotiationAlgorithm=noop", "fetch", "--quiet", "--no-tags"];
             let args = [&fetch[..], &["--no-write-fetch-head", "--stdin", "--", &remote]].concat();

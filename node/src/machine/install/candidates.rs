@@ -148,7 +148,7 @@ impl Call {
             return Ok(());
         }
 
-        match self.without_builds().evaluate_in(origin, Some(attribute), Mode::List) {
+        match self.without_builds().evaluate_in(origin, Some(attribute), Mode::Build) {
             Ok(evaluation) => check_single(&evaluation, attribute),
             Err(error) if error.is_missing() || matches!(error, Error::Interrupted) => Err(error),
             // The full evaluation may succeed with builds, and otherwise repeats this error.

@@ -211,9 +211,9 @@ fn member_line(view: &View<'_>, Member { name, voter }: &Member<'_>) -> Markup {
     html! {
         a href={ "/attesters/" (voter) } { strong { (Plain(name.as_str())) } } " "
         @match (doubt, last_signature) {
+            (_, None) => "has not voted yet",
             (Some(doubt), _) => (page::line(&doubt)),
             (None, Some(time)) => { "was last heard of " (ago(time)) }
-            (None, None) => "has not voted yet",
         }
     }
 }
@@ -231,7 +231,7 @@ fn waiting(view: &View<'_>, group: &Document, awaited: &[Awaited]) -> Markup {
             ul.card {
                 @if !next.is_empty() {
                     li {
-                        "Users get " a href="/packages" { "new packages" } " from " (Day::from_time(group.packages(u64::MAX).from))
+                        "Users get " a href="/packages" { "new packages" } " from " time { (Day::from_time(group.packages(u64::MAX).from)) }
                         ". The votes suffice for " (accepted) " of " (next.len()) "."
                     }
                 }
