@@ -195,6 +195,9 @@ fn examples_in_help_texts_succeed() {
         if command == "audit diff" {
             dispute_package(shell.sandbox.home());
         }
+        if command == "store unpin" {
+            shell.ok("assize build lua --pin favourites");
+        }
         lines.iter().for_each(|line| shell.run_example(command, line));
     }
 }

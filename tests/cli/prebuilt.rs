@@ -38,8 +38,8 @@ fn origin_of_a_file_passes_to_everything_that_is_made_with_it() {
     ] {
         let said = sandbox.ok(command);
         let declared = match command[0] {
-            "why" => "prebuilt tools: library.o;",
-            _ => "prebuilt: Compiled by Alice (library.o)",
+            "who-can-fool-me" => "prebuilt: Compiled by Alice (library.o)",
+            _ => "prebuilt tools: library.o;",
         };
         assert!(said.contains(declared), "{said}");
         assert!(said.contains("origin is not declared (files.wasm)"), "{said}");

@@ -196,14 +196,21 @@ impl Visit {
 #[ignore = "run `.ci/test tests/browsers`"]
 fn browser_opens_on_the_group() {
     let club = Club::new(Host::plain());
-    club.found();
-    club.lie("carol");
-    club.ok("cp -r set work; sed -i \"s/'a', 'first'/'tool', 'own'/\" work/build.jsonnet; alice build -f work a --share
-        push carol; new_version 2.0; change --packages set --member erin=$(erin key show)
-        push alice; join dave; dave audit list; dave build -f work a");
+    club.ok(r#"echo "+ { [name]: write(name, name) for name in ['deploy', 'fmt', 'lint'] }" >>set/build.jsonnet
+        change club --as alice --member bob=$(bob key show) carol=$(carol key show) \
+          --packages set --only app deploy fmt lint --mirror $URL/{alice,bob,carol}
+        alice group build; echo $(alice --json push $DEST/alice | field link) >link
+        join bob; bob group build; join carol; carol group build app fmt; push bob carol alice bob"#);
+    club.lie_about("carol", "deploy");
+    club.ok(r#"cp -r set work; sed -i "s/'a', 'first'/'website', 'own'/" work/build.jsonnet
+        alice build -f work a --share; alice build a --share; alice push $DEST/alice --archives all
+        carol build a --share; carol push $DEST/carol --archives all
+        new_version 2.0; change --packages set --member erin=$(erin key show); push alice
+        join dave; dave audit list; dave build -f work a"#);
 
     let dave = club.machine("dave");
-    HttpClient::new(&dave).wait_for_text("/", "b: carol got other bytes");
+    HttpClient::new(&dave).wait_for_text("/", "deploy: carol got other bytes");
+    HttpClient::new(&dave).wait_for_text("/", "Recent commits");
     let visit = Visit::new(&dave.sandbox.ok(["dashboard"]));
 
     // The text has no colours, and the browser without JavaScript sees the same.
@@ -212,10 +219,11 @@ fn browser_opens_on_the_group() {
         let rows = Vec::from_iter(text.lines().filter(|line| line.contains('\t')));
         let cells = |row: &str| String::from_iter(row.split('\t').skip(1));
         assert_eq!(rows[0], "Package\talice\tbob\tcarol\terin", "{text}");
-        assert!(rows[1].starts_with("b ") && cells(rows[1]) == "✔✔✘○", "{text}");
-        assert!(rows[2..4].iter().all(|row| cells(row) == "✔✔✔○"), "{text}");
+        assert!(rows[1].starts_with("deploy ") && cells(rows[1]) == "✔✔✘○", "{text}");
+        let others = Vec::from_iter(rows[2..5].iter().map(|row| cells(row)));
+        assert_eq!(others, ["✔✔○○", "✔✔✔○", "✔✔✔○"], "{text}");
         assert!(text.contains("Users get new packages from"), "{text}");
-        assert!(text.contains("Recent commits") && text.contains("built by alice"), "{text}");
+        assert!(text.contains("website") && text.contains("built by alice"), "{text}");
         assert!(text.contains("erin has not voted yet"), "{text}");
     }
     assert!(visit.text("cell-dissents").contains("carol"));

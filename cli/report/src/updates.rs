@@ -72,7 +72,9 @@ pub fn clauses(update: &SetUpdate) -> Vec<String> {
     if with(ChangeKind::Changed).next().is_some() {
         clauses.push(enumeration(with(ChangeKind::Changed).map(package)));
     }
-    if clauses.is_empty() {
+    if let Some(fault) = &update.fault {
+        clauses.push(format!("new packages have unknown versions: {}", escape_line(fault)));
+    } else if clauses.is_empty() {
         clauses.push("the packages get new sources".into());
     }
 

@@ -189,7 +189,12 @@ pub(super) fn publishing_step(context: &Context, group: &Document) -> Option<&'s
 }
 
 pub(super) fn tell_how_to_publish(context: &Context, group: &Document) {
-    if let Some(step) = publishing_step(context, group) {
+    let Some(step) = publishing_step(context, group) else { return };
+
+    // The document does not say which mirrors are nodes, to which nobody pushes.
+    if !group.terms().peers.is_empty() && NodeClient::connect(context.machine.home()).is_ok() {
+        context.tell(&format!("your node publishes this; if you have a mirror, also run {step}"));
+    } else {
         context.tell(&format!("run {step} to publish this"));
     }
 }

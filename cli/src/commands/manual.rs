@@ -31,10 +31,10 @@ const GROUPS: [Listed; 4] = [
         "rollback", "allow", "run", "shell", "use", "hook", "fetch", "why", "advisories", "doctor",
     ]),
     ("Member and admin", &["group", "node", "dashboard", "audit", "key", "push"]),
-    ("Author", &["init", "build", "log", "add", "update", "verify", "publish", "release", "sbom"]),
+    ("Author", &["init", "build", "log", "add", "update", "publish", "release", "verify", "sbom"]),
     ("Expert", &[
-        "who-can-fool-me", "trust", "policy", "peer", "attest", "watch", "port", "bootstrap", "site",
-        "eval", "show", "status", "generations", "store", "nar", "completions", "man",
+        "generations", "port", "bootstrap", "eval", "show", "status", "site", "who-can-fool-me",
+        "trust", "policy", "attest", "watch", "peer", "store", "nar", "completions", "man",
     ]),
 ];
 

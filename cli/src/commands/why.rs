@@ -25,7 +25,7 @@ use crate::{
 /// For an action (`act:…`), also lists the sources. If a node is running, unknown actions are
 /// requested from its peers. An output or a file stands for the action that has produced it.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize why lua", "assize why lua --all", "assize why lua --policy one"))]
+#[command(after_help = examples!("assize why lua", "assize why lua --all"))]
 pub(crate) struct Why {
     #[command(flatten)]
     subject: Subject,

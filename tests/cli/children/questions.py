@@ -128,8 +128,8 @@ class Questions(Installed):
 
     def test_two_runs_ask_one_after_the_other(self):
         self.makefile("all:\n\t@echo $(STAGE)")
-        lua = "lua -e 'print(os.getenv(\"STAGE\"))'"
-        script = f"before=$(stty -g); make >/dev/null | {lua}; test $before = $(stty -g)"
+        self.shell("""echo 'print(os.getenv("STAGE"))' >stage.lua""")
+        script = "before=$(stty -g); make >/dev/null | lua stage.lua; test $before = $(stty -g)"
         screen = self.at_terminal(script, "o", "o", pause=2)
         self.assertEqual(re.findall(re.escape(PROMPT) + "(.)", screen), ["o", "o"], screen)
 

@@ -79,7 +79,9 @@ fn one_mirror_reveals_what_others_hide(club: &Club) {
     club.exits(10, "dave fetch b").has("can no longer vote: bob");
     let closed = tests::reserve_address();
     club.ok(&format!("change --remove bob --mirror http://{closed}; push alice"));
-    club.ok("dave fetch a").has("- member    bob").has(&format!("{closed}/ is silent"));
+    club.ok("dave fetch a")
+        .has("club: bob is no longer a member")
+        .has(&format!("{closed}/ is silent"));
     club.ok("dave --json group show | jq -r .data.mirrors[3].fault").has("is silent");
 }
 

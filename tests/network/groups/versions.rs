@@ -51,7 +51,7 @@ fn admin_and_users_see_each_changed_package() {
         (club.ok("renew; bob join \"$(cat link)\""), news),
         (club.ok("carol join \"$(cat link)\" -y"), news),
         (club.ok("dave -q group show"), listed),
-        (club.ok("dave outdated"), listed),
+        (club.ok("dave outdated"), news),
         (club.ok("dave upgrade"), news),
     ] {
         for line in expected {
@@ -97,8 +97,8 @@ fn missing_set_does_not_block_adoption() {
     club.ok("for nar in $(alice -q group draft | jq -r '.packages[-1] | .nar, .catalogue.nar'); do
           rm $DEST/alice/archives/${nar#nar:}.zst
         done; dave upgrade")
-        .has("waiting until")
-        .has("its versions are unknown");
+        .has("from 20")
+        .has("new packages have unknown versions");
     club.ok("dave group show --offline").has("version 2");
 }
 
@@ -166,10 +166,7 @@ fn waiting_set_is_named_and_never_taken_silently() {
     club.ok(
         "cd work; dave use fmt; commit; offer fmt=2.0; publish --fresh 30d; dave -q group show",
     );
-    club.ok("cd work; dave use --update")
-        .has("fmt  1.0")
-        .has("waiting until 20")
-        .has("fmt 1.0 → 2.0");
+    club.ok("cd work; dave use --update").has("fmt  1.0").has("from 20").has("fmt 1.0 → 2.0");
     club.exits(4, "cd work; dave use fmt@2.0")
         .has("2.0 is in the group's next set")
         .has("after that time");

@@ -118,7 +118,7 @@ fn long_build_needs_consent_on_a_terminal() {
         join dave; join erin");
     club.exits(1, "echo n | script -qec 'assize --home dave run app' /dev/null")
         .has("10 min")
-        .has("no vote yet from alice")
+        .has("waiting for alice")
         .lacks("built app");
     club.ok("dave install app").has("10 min").has("built app");
     club.ok("alice group build app; alice push $DEST/alice --archives none");

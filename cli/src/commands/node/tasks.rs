@@ -359,7 +359,7 @@ impl Frontend for Background {
                 Some(missing.about(argument));
         }
         for message in notices::describe(&notice) {
-            if let Notice::SetUpdate(_) = notice {
+            if let Notice::SetUpdate(_) | Notice::GroupNews { .. } = notice {
                 self.write("groupChanged", &message.text);
             } else if !matches!(message.weight, Weight::Note) {
                 self.warn_once(&message.text);
