@@ -589,6 +589,7 @@ impl Replicator {
                 if heads.first().is_some_and(|head| after >= Some(head.attester)) {
                     return self.strike(node, Misbehaviour::ProtocolViolation, now, effects);
                 }
+                link.owes_heads = false;
                 self.on_heads(node, heads, more, now, effects);
             }
             (Request::Have { nars: asked }, Some(Response::Have(nars))) => {
@@ -635,7 +636,10 @@ impl Replicator {
                 link.forget_proofs(&attester);
                 self.repair_after_failure(node);
             }
-            (Request::Heads { .. }, Some(Response::Busy) | None) => self.repair_after_failure(node),
+            (Request::Heads { .. }, Some(Response::Busy) | None) => {
+                link.owes_heads = true;
+                self.repair_after_failure(node);
+            }
             (_, Some(Response::Busy) | None) => {}
             (_, Some(_)) => self.strike(node, Misbehaviour::ProtocolViolation, now, effects),
         }

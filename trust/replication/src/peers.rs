@@ -53,6 +53,8 @@ pub(super) struct Link {
     pub(super) repair_after: Time,
     /// The digest in the peer's last greeting.
     pub(super) digest: Option<HeadsDigest>,
+    /// `true` if the last request for heads has failed.
+    pub(super) owes_heads: bool,
     /// Number of pages of heads that will still be accepted before `next_heads`, including the page
     /// already requested.
     pub(super) pages_left: u32,
@@ -118,6 +120,7 @@ impl Links {
             next_heads: now,
             repair_after: now,
             digest: None,
+            owes_heads: false,
             pages_left: 0,
             pending: 0,
             unqueried: wanted,

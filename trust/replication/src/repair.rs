@@ -25,7 +25,8 @@ impl Replicator {
         let ours = self.heads_digest();
         let Some(link) = self.links.get_mut(&node) else { return };
         let is_new = link.digest.replace(theirs) != Some(theirs);
-        if theirs == ours {
+        // A restored key signs again only when its peers have sent their heads (SPEC §10.7).
+        if theirs == ours && !link.owes_heads {
             link.next_heads = self.now.after(HEADS_INTERVAL);
         } else if is_new {
             self.repair(node);

@@ -961,3 +961,25 @@ fn only_a_new_digest_causes_a_request_for_heads() {
         assert_eq!(effects.len(), requests, "at {second} s");
     }
 }
+
+#[test]
+fn equal_digest_does_not_replace_heads_that_were_lost() {
+    for is_greeted_first in [false, true] {
+        let (mut peer, effects) = connected_replicator();
+        let [Effect::SendRequest { request_id, .. }] = effects[..] else { panic!("{effects:?}") };
+        let digest = peer.0.heads_digest();
+        let greeting = || Signal::Digest { node: node(2), digest };
+        if is_greeted_first {
+            assert!(peer.0.signal(greeting(), Time(0)).is_empty());
+        }
+
+        peer.handle(Input::ResponseReceived { request_id, response: None }, Time(0));
+        let mut effects = peer.0.signal(greeting(), Time(0));
+        effects.extend(peer.handle(Input::Tick, Time(5000)));
+
+        assert!(
+            matches!(effects[..], [Effect::SendRequest { request: Request::Heads { .. }, .. }]),
+            "{effects:?}"
+        );
+    }
+}
