@@ -54,11 +54,13 @@ pub fn mark(outcome: &Outcome) -> (Style, &'static str, &'static str) {
 /// the line.
 pub fn summary(name: &str, verdict: &Verdict) -> (Style, &'static str, String) {
     let (style, sign, _) = mark(&verdict.outcome);
-    (
-        style,
-        sign,
-        format!(" {name}: {}", missing_votes(verdict).unwrap_or_else(|| verdict.to_string())),
-    )
+    (style, sign, format!(" {name}: {}", describe(verdict)))
+}
+
+/// Describes a verdict by the builders who must still agree, or else by its rule.
+#[doc(hidden)]
+pub fn describe(verdict: &Verdict) -> String {
+    missing_votes(verdict).unwrap_or_else(|| verdict.to_string())
 }
 
 /// Says who must still agree, unless the rule needs more than a number of votes to explain.
@@ -97,8 +99,7 @@ fn missing_votes(verdict: &Verdict) -> Option<String> {
 }
 
 /// Says who has built something, and that `lacking` of the `missing` builders must still do so.
-#[doc(hidden)]
-pub fn progress(voters: &[&Name], missing: &[&Name], lacking: usize) -> String {
+fn progress(voters: &[&Name], missing: &[&Name], lacking: usize) -> String {
     let built = match voters {
         [] => "nobody has built it yet".into(),
         [_] => format!("{} has built it", builders(voters.iter().copied())),

@@ -139,12 +139,8 @@ impl Fetch {
         let begun = Instant::now();
         call.await_urgent_set(&project, wait)?;
         let tell_missing = |awaited: &[Awaited]| {
-            for Awaited { package, builders, missing, .. } in
-                awaited.iter().take(VERDICTS_SHOWN_MAX)
-            {
-                let [builders, missing] = [builders, missing].map(Vec::from_iter);
-                let progress = verdict::progress(&builders, &missing, 1);
-                context.tell(&waiting_line(package, &progress));
+            for Awaited { package, verdict, .. } in awaited.iter().take(VERDICTS_SHOWN_MAX) {
+                context.tell(&waiting_line(package, &verdict::describe(verdict)));
             }
         };
         if !needs_graph

@@ -40,6 +40,27 @@ fn waiting_names_the_package_and_the_missing_members() {
 
 #[test]
 #[ignore = "run `.ci/test tests/groups`"]
+fn signed_results_and_the_full_graph_wait_for_the_same_members() {
+    let club = Club::new(Host::plain());
+    club.found().ok("echo '{ fullGraph: true }' >erin/config.jsonnet; join erin; join dave
+        new_version 2.0; change --packages set --delay 0s; push alice bob carol");
+
+    for (step, line) in [
+        ("true", "app: nobody has built it yet; waiting for 2 of alice, bob, carol\n"),
+        ("bob group build; push bob", "app: bob has built it; waiting for alice or carol\n"),
+    ] {
+        club.ok(step);
+        for user in ["dave", "erin"] {
+            let said = club.exits(10, &format!("cp -a {user} saved; {user} fetch app --wait 3"));
+            assert_eq!(said.text.matches("app: ").count(), said.text.matches(line).count());
+            said.has(line);
+            club.ok(&format!("rm -r {user}; mv saved {user}"));
+        }
+    }
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn news_is_one_sentence_and_an_approval_shows_the_key() {
     let club = Club::new(Host::plain());
     club.found().ok("join dave; change --member erin=$(erin key show) --policy '2 of alice,bob,carol,erin'; push alice");

@@ -7,10 +7,10 @@ use std::{
 };
 
 use eval::{Evaluation, Mode};
-use protocol::name::Name;
+use protocol::id::ActionId;
 use store::Store;
 use sync::{Accepted, Depth, View};
-use trust::{group::PackageSet, results::verdict::Doubt};
+use trust::{group::PackageSet, results::verdict::Doubt, verdict::Verdict};
 
 use crate::machine::{
     Call, FetchPlan, PackageOrigin, Project, Result, requested_outputs, results::details,
@@ -37,23 +37,19 @@ enum Attempt {
 #[non_exhaustive]
 pub struct Awaited {
     pub package: String,
-    pub builders: Vec<Name>,
-    /// The members who have not built it.
-    pub missing: Vec<Name>,
+    /// The verdict on its last step, by the signed results.
+    pub verdict: Verdict,
 }
 
 impl Awaited {
     fn new(view: &View, set: &PackageSet, package: &str) -> Self {
-        // The verdict has just read these entries.
         let supports = view.reports.supports(&set.nar, package).unwrap_or_default();
         let voters = view.reports.trust.voters();
-        let builders = Vec::from_iter(
-            supports.iter().filter_map(|support| voters.name_of(&support.key).cloned()),
-        );
+        let claim = supports.iter().find_map(|support| support.claim(voters));
+        // Only a member's entry names the step. Without one, every action has the same verdict.
+        let action = claim.map_or(ActionId::from_bytes([0; 32]), |claim| claim.action);
 
-        let members = view.document.members().iter().map(|(name, _)| name.clone());
-        let missing = members.filter(|name| !builders.contains(name)).collect();
-        Self { package: package.into(), builders, missing }
+        Self { package: package.into(), verdict: view.reports.verifier().count(&supports, &action) }
     }
 }
 
