@@ -189,15 +189,12 @@ pub(crate) fn parse_pattern(text: &str) -> Result<Glob, String> {
 /// after `=`, and inside quotes.
 pub(crate) fn with_home_in_paths(command: Command) -> Command {
     let path_type = clap::value_parser!(PathBuf).type_id();
-    let in_home = |path: PathBuf| match (path.strip_prefix("~"), std::env::home_dir()) {
-        (Ok(inside), Some(home)) => home.join(inside),
-        _ => path,
-    };
 
     command.mut_subcommands(with_home_in_paths).mut_args(|arg| {
         if arg.get_value_parser().type_id() != path_type {
             return arg;
         }
-        arg.value_parser(PathBufValueParser::new().map(in_home)).value_hint(ValueHint::AnyPath)
+        let parser = PathBufValueParser::new().map(platform::host::expand_home);
+        arg.value_parser(parser).value_hint(ValueHint::AnyPath)
     })
 }

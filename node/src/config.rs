@@ -147,9 +147,7 @@ impl WholeConfig {
             .map_err(|error| invalid(&error.path().to_string(), error.inner()))?;
 
         for path in whole.share.iter_mut().chain(&mut whole.node.site) {
-            if let (Ok(inside), Some(home)) = (path.strip_prefix("~"), std::env::home_dir()) {
-                *path = home.join(inside);
-            }
+            *path = platform::host::expand_home(&path);
         }
 
         if let Some(path) = whole.share.iter().find(|path| path.is_relative()) {

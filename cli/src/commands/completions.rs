@@ -136,10 +136,9 @@ impl<'c> Line<'c> {
                 || arg.get_short().is_some_and(|short| word == format!("-{short}"))
         };
         if let Some(option) = self.open.take() {
-            let value = match (word.strip_prefix("~/"), std::env::var("HOME")) {
-                (Some(path), Ok(home)) => format!("{home}/{path}"),
-                _ => word.trim_matches(['\'', '"']).replace("\\ ", " "),
-            };
+            let value =
+                platform::host::expand_home(word.trim_matches(['\'', '"']).replace("\\ ", " "));
+            let value = value.to_string_lossy().into_owned();
             self.options.extend(option.get_long().map(|long| (long, Some(value))));
         } else if let Some(option) = self.command.get_arguments().find(is_named) {
             match option.get_action().takes_values() {

@@ -180,7 +180,8 @@ impl Settings {
             client.proxies = std::mem::take(&mut client.proxies)
                 .with_override("pip's setting `proxy`", proxy.to_owned());
         }
-        self.get("cert").map_or(Ok(()), |path| client.trust_only(&settings::expand_home(path)))
+        self.get("cert")
+            .map_or(Ok(()), |path| client.trust_only(&platform::host::expand_home(path)))
     }
 }
 

@@ -48,8 +48,3 @@ fn path_variable(name: &str) -> Option<PathBuf> {
 fn in_home(path: &str) -> Option<PathBuf> {
     Some(env::home_dir()?.join(path))
 }
-
-/// Expands `~/` at the start of a path.
-pub(super) fn expand_home(path: &str) -> PathBuf {
-    path.strip_prefix("~/").and_then(in_home).unwrap_or_else(|| path.into())
-}

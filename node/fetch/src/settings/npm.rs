@@ -5,7 +5,9 @@ use std::{collections::BTreeMap, env, path::PathBuf};
 use data_encoding::BASE64;
 use url::Url;
 
-use super::{FetchError, expand_home, in_home, variables};
+use platform::host::expand_home;
+
+use super::{FetchError, in_home, variables};
 use crate::{Config, http};
 
 pub(crate) const PUBLIC_REGISTRY: &str = "https://registry.npmjs.org/";
