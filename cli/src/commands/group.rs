@@ -100,7 +100,7 @@ impl GroupCommand {
         let context = &context.in_group(&group);
         match self {
             Self::Show { link: true, .. } if !context.json => {
-                context.call().refresh_for_listing()?;
+                context.call().refresh_quietly_for_listing()?;
                 let group = context.machine.group()?.ok_or(MemberError::NoGroup)?;
                 output::say(&join::link(context, &group)?.to_string())?;
             }
