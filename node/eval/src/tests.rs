@@ -880,7 +880,7 @@ fn manual_examples_are_valid() {
         .skip(1)
         .map(|rest| rest.split("```").next().unwrap())
         .collect();
-    assert_eq!(examples.len(), 10);
+    assert_eq!(examples.len(), 7);
     for example in examples {
         let project = Project::new(&[
             ("lib/build.jsonnet", example),

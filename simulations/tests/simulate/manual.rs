@@ -2,7 +2,7 @@ use std::{collections::BTreeSet, fs};
 
 use simulations::variant::Variant;
 
-use super::{all_scenarios, repository, simulate};
+use super::{repository, simulate};
 
 fn manual() -> String {
     fs::read_to_string(repository().join("docs/contributing/simulations.md")).unwrap()
@@ -41,15 +41,12 @@ fn manual_commands_give_shown_output() {
     assert!(commands >= 4, "only {commands} commands were found");
 }
 
-/// Checks that the manual's tables name each scenario and each deliberate bug, and nothing else.
+/// Checks that the manual's table names each deliberate bug, and nothing else.
 #[test]
 #[ignore = "run `.ci/test tests/simulations`"]
-fn manual_lists_all_scenarios_and_variants() {
+fn manual_lists_all_variants() {
     let manual = manual();
     let cells = manual.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
-    let listed =
-        BTreeSet::from_iter(cells.flat_map(|(cell, _)| cell.split("`, `")).map(String::from));
-    let scenarios = all_scenarios().into_iter().map(|(name, _)| name);
-    let variants = Variant::ALL.into_iter().map(|variant| variant.name().to_owned());
-    assert_eq!(listed, scenarios.chain(variants).collect());
+    let listed = BTreeSet::from_iter(cells.map(|(cell, _)| cell));
+    assert_eq!(listed, BTreeSet::from_iter(Variant::ALL.into_iter().map(|variant| variant.name())));
 }
