@@ -81,6 +81,8 @@ pub(crate) struct Script {
     language: Option<&'static Language>,
     /// The real path of the main script.
     pub(crate) path: Option<PathBuf>,
+    /// The arguments, if the program was started as `bash`.
+    bash_arguments: Option<String>,
     /// `true` if the main script comes from stdin.
     pub(crate) is_piped: bool,
     /// The caller's variables that the program does not get.
@@ -102,16 +104,16 @@ impl Script {
     }
 
     /// Returns `true` if `bash` runs code with an assignment such as `names=(a b)`.
-    pub(crate) fn assigns_bash_array(&self, command_line: &str) -> bool {
+    pub(crate) fn assigns_bash_array(&self) -> bool {
+        let Some(arguments) = &self.bash_arguments else { return false };
+
         let is_assignment = |word: &str| {
             word.split_once("=(").is_some_and(|(name, _)| {
                 !name.is_empty()
                     && name.chars().all(|letter| letter.is_alphanumeric() || letter == '_')
             })
         };
-        let is_bash =
-            command_line.split(' ').take(2).any(|word| word.rsplit('/').next() == Some("bash"));
-        is_bash && self.code(command_line).split([' ', '\t', '\n', ';']).any(is_assignment)
+        self.code(arguments).split([' ', '\t', '\n', ';']).any(is_assignment)
     }
 
     /// Returns the script of a child. `is_passed` tells whether the child gets a variable.
@@ -230,6 +232,10 @@ impl Script {
             .trim_end_matches(|character: char| character.is_ascii_digit() || character == '.');
         let language = LANGUAGES.iter().find(|language| language.commands.contains(&name));
         let mut script = Self { language, withheld: withheld.into(), ..Self::default() };
+        if name == "bash" {
+            script.bash_arguments = Some(rest.join(" ".as_ref()).to_string_lossy().into_owned());
+        }
+
         let is_option = |arg: &OsString| matches!(arg.as_encoded_bytes(), [b'-', _, ..]);
         let operand = rest.iter().find(|arg| !is_option(arg));
         script.is_piped = language.is_some()

@@ -76,6 +76,15 @@ class Withheld(Installed):
         self.assertIn("the shell of BusyBox", self.shell("make", 74).stderr)
         self.prints("ls . d", ".: Makefile d d: a b")
 
+    def test_syntax_error_in_an_array_is_blamed_on_the_shell(self):
+        self.makefile("SHELL := /bin/bash\nall:\n\t@names=(a b); echo $$names")
+        (self.here / "a.sh").write_text("names=(a b)\n")
+        for command in ["make", "busybox bash a.sh", "busybox bash -c 'names=(a b)'"]:
+            self.assertIn("lacks arrays", self.shell(command, 2).stderr, command)
+
+        self.makefile("SHELL := /bin/bash\nall:\n\t@echo (")
+        self.assertNotIn("BusyBox", self.shell("make", 2).stderr)
+
     def test_script_of_an_interpreter_does_not_succeed_without_its_variable(self):
         self.shell("echo 'print(os.getenv(\"MODE\"))' >a.lua; MODE=fast lua a.lua", 74)
 

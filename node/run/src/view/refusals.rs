@@ -108,7 +108,7 @@ impl View {
     /// the losses of all.
     pub(crate) fn exit_code(&self, own: i32) -> i32 {
         // The shell reports what it lacks of Bash, but an array already fails in its parser.
-        if own == SYNTAX_ERROR && self.script.assigns_bash_array(&self.command_line) {
+        if own == SYNTAX_ERROR && self.script.assigns_bash_array() {
             self.tell_with_effect(Notice::Feature("arrays".into()), Effect::Loss);
         }
 
