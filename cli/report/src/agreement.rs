@@ -84,7 +84,7 @@ pub fn awaited(
             "earlier users keep the rule of version {agreed}, because too few of its members have approved the change (missing: {})",
             list(members)
         ),
-        remedy: "ask them to run `assize join`, and to publish that",
+        remedy: "each of them must run `assize join`, and then push unless their node runs",
     });
     let set = set.map(|held| Awaited {
         subject: "acknowledgements",
