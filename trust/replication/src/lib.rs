@@ -596,20 +596,7 @@ impl Replicator {
                 self.on_availability(node, &asked, &nars, now, effects);
             }
             (Request::Statements { attester, from }, Some(Response::Items(items))) => {
-                let fits = |(n, item): (usize, &UnverifiedEvidence)| {
-                    matches!(item,
-                    UnverifiedEvidence::Statement(s)
-                        if s.statement().attester == attester && s.statement().seq == from + n as u64)
-                };
-                if items.is_empty() {
-                    // The announcement may have been outdated, so this is not misbehaviour.
-                    link.forget_head(&attester);
-                } else if items.iter().enumerate().all(fits) {
-                    self.ingest(node, items, Source::Statements { attester, from }, effects);
-                } else {
-                    link.forget_head(&attester);
-                    self.strike(node, Misbehaviour::ProtocolViolation, now, effects);
-                }
+                self.on_statements(node, attester, from, items, effects);
             }
             (Request::Proofs { attester }, Some(Response::Items(items))) => {
                 let proof = |item: &UnverifiedEvidence| {
@@ -642,6 +629,33 @@ impl Replicator {
             }
             (_, Some(Response::Busy) | None) => {}
             (_, Some(_)) => self.strike(node, Misbehaviour::ProtocolViolation, now, effects),
+        }
+    }
+
+    /// Handles the answer to a request for a feed's entries, beginning with the entry `from`.
+    fn on_statements(
+        &mut self,
+        node: NodeId,
+        attester: AttesterKey,
+        from: u64,
+        items: Vec<UnverifiedEvidence>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let fits = |(n, item): (usize, &UnverifiedEvidence)| {
+            matches!(item,
+            UnverifiedEvidence::Statement(s)
+                if s.statement().attester == attester && s.statement().seq == from + n as u64)
+        };
+        let Some(link) = self.links.get_mut(&node) else { return };
+
+        if items.is_empty() {
+            // The announcement may have been outdated, so this is not misbehaviour.
+            link.forget_head(&attester);
+        } else if items.iter().enumerate().all(fits) {
+            self.ingest(node, items, Source::Statements { attester, from }, effects);
+        } else {
+            link.forget_head(&attester);
+            self.strike(node, Misbehaviour::ProtocolViolation, self.now, effects);
         }
     }
 
