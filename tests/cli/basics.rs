@@ -89,10 +89,11 @@ fn two_users_get_the_same_hashes() {
         fs::set_permissions(shared_path(name), fs::Permissions::from_mode(0o755))
             .expect("permissions");
     }
-    let program = std::path::Path::new(env!("CARGO_BIN_EXE_assize"));
-    fs::hard_link(program, shared_path("assize"))
-        .or_else(|_| fs::copy(program, shared_path("assize")).map(drop))
-        .expect("the program");
+    // Through a hard link, `chown` would change the executable of the tests that run meanwhile. If
+    // this process wrote the copy, their children could hold it open, so that it could not start.
+    let mut copy = std::process::Command::new("cp");
+    copy.arg(env!("CARGO_BIN_EXE_assize")).arg(shared_path("assize"));
+    tests::run_required(copy, "cp");
     fs::set_permissions(other.project().join("src/text"), fs::Permissions::from_mode(0o600))
         .expect("permissions");
 
