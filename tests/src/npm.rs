@@ -15,7 +15,7 @@ use crate::{cache, repository, run_required};
 /// Rejects versions of Node.js that are too old for the packages. Without this check, the scripts
 /// would fail with confusing errors.
 const VERSION_CHECK: &str =
-    "if (parseInt(process.versions.node) < 20) throw new Error(process.version)";
+    "if (parseInt(process.versions.node) < 26) throw new Error(process.version)";
 
 /// A copy of a script from `tests/`, placed next to a symlink to its packages so that Node.js can
 /// find them.
@@ -29,7 +29,7 @@ impl Script {
     pub fn new(folder: &str, name: &str) -> Self {
         let mut node = Command::new("node");
         node.args(["--eval", VERSION_CHECK]);
-        run_required(node, "node (Node.js 20 or later)");
+        run_required(node, "node (Node.js 26 or later)");
         let from = repository().join("tests").join(folder);
         let directory = tempfile::tempdir().expect("a temporary directory");
         fs::copy(from.join(name), directory.path().join(name)).expect("a temporary file");

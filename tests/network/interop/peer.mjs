@@ -25,13 +25,6 @@ const FEED = '/assize/feed/1'
 /** Maximum run time in milliseconds. It is shorter than the timeout of the test. */
 const LIFE = 55_000
 
-// Node.js 20 lacks this function, but has everything else that js-libp2p needs.
-Promise.withResolvers ??= function () {
-  let resolve, reject
-  const promise = new this((...both) => ([resolve, reject] = both))
-  return { promise, resolve, reject }
-}
-
 const report = (event, rest) => console.log(JSON.stringify({ event, ...rest }))
 
 setTimeout(() => { throw new Error('the test did not stop this script in time') }, LIFE)
