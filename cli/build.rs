@@ -5,6 +5,10 @@
 
 use std::{env, fs, io, path::Path, process::Command};
 
+// Cargo.toml says why these are dependencies.
+use serde_json as _;
+use wasmparser as _;
+
 /// The packages directory, relative to this crate.
 const PACKAGES: &str = "../packages";
 

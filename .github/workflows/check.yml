@@ -9,7 +9,7 @@ jobs:
     timeout-minutes: 90
     # The tools are Debian's packages, and the lab creates network namespaces.
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0

@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: { persist-credentials: false }
-      - run: rustup default 1.95.0
+      - run: rustup default 1.100.1
       - run: cargo test --locked -p platform
       - run: cargo install --locked --debug --path cli
       - name: Build packages

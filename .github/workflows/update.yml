@@ -19,7 +19,7 @@ jobs:
         with: { persist-credentials: false }
       - uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with: { path: ~/.cache/assize-tests, key: 'stores-${{ github.run_id }}', restore-keys: stores- }
-      - run: rustup default 1.95.0 && rm -f ~/.cache/assize-tests/update.json
+      - run: rustup default 1.100.1 && rm -f ~/.cache/assize-tests/update.json
       # The next run continues the builds of one that is too long.
       - run: packages/update --summary ~/summary.md
         timeout-minutes: 330

@@ -390,7 +390,7 @@ fn report_clap_error(error: &clap::Error) -> ExitCode {
     let text = error.render().to_string();
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let message = lines.next().unwrap_or_default();
-    let mut usage = CliError::new(Code::Usage, message.strip_prefix("error: ").unwrap_or(message));
+    let mut usage = CliError::new(Code::Usage, message.trim_prefix("error: "));
     for line in lines.filter(|line| !line.starts_with("For more information")) {
         usage = usage.detail(line);
     }

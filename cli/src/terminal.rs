@@ -189,7 +189,7 @@ impl Frontend for Terminal {
     }
 
     fn also_failed(&self, failed: &node::realise::Failed) {
-        report::exit::execution_error(failed).report(self.json);
+        report::exit::execution_error(failed).print(self.json);
     }
 
     fn offer_recipe(&self, recipe: &Recipe) {
@@ -198,7 +198,7 @@ impl Frontend for Terminal {
         if confirm::ask(self.json, &request, &details).is_ok()
             && let Err(error) = crate::recipe::run(recipe)
         {
-            error.report(self.json);
+            error.print(self.json);
         }
     }
 

@@ -395,7 +395,7 @@ pub(crate) fn peer_archive(derivation: &Derivation) -> Option<NarHash> {
 
 #[cfg(test)]
 mod tests {
-    use std::{cell::RefCell, convert::Infallible};
+    use std::{assert_matches, cell::RefCell, convert::Infallible};
 
     use protocol::{
         derivation::{Build, Limits, Recipe, Step},
@@ -593,7 +593,7 @@ mod tests {
         let task = schedule.take().unwrap();
         let other = Output { nar: NarHash::from_archive(b"other"), size: 1 };
         let error = schedule.finished(task.node, Outputs::from([(Name::out(), other)]), &world);
-        assert!(matches!(error, Err(ScheduleError::NotDeterministic { .. })));
+        assert_matches!(error, Err(ScheduleError::NotDeterministic { .. }));
     }
 
     /// Checks that known outputs are downloaded without their inputs. If the download fails, the
@@ -654,7 +654,7 @@ mod tests {
         schedule.begin(&world).unwrap();
         let task = schedule.take().unwrap();
         let error = schedule.finished(task.node, other, &world).unwrap_err();
-        assert!(matches!(error, ScheduleError::Unresolved(_)), "{error}");
+        assert_matches!(error, ScheduleError::Unresolved(_));
     }
 
     #[test]
@@ -663,6 +663,6 @@ mod tests {
         let b = derivation("b", &[a.id()], "");
         let roots = BTreeSet::from([b.id()]);
         let error = Schedule::new(&graph(&[&b]), &roots, false, false).err();
-        assert!(matches!(error, Some(GraphError::Dangling { .. })));
+        assert_matches!(error, Some(GraphError::Dangling { .. }));
     }
 }

@@ -6,7 +6,7 @@
 mod example;
 
 use std::{
-    env, fs,
+    assert_matches, env, fs,
     path::Path,
     process::{Command, ExitCode},
     sync::{Arc, Mutex},
@@ -78,7 +78,7 @@ fn package_is_published_and_installed(root: &Path) -> String {
     assert_eq!(*traces.0.lock().unwrap(), ["build.jsonnet:3: evaluated"]);
     let request = FetchRequest { evaluation, actions: vec![], policy: None, wait: Duration::ZERO };
     let fetch = || machine.fetch(&store, &machine.plan_fetch(&store, &request, |_| {})?, |_| {});
-    assert!(matches!(fetch(), Err(Error::Package(PackageError::Pending))));
+    assert_matches!(fetch(), Err(Error::Package(PackageError::Pending)));
 
     let (node, _) = machine.connect(&store, machine::Reach::LocalNetwork).unwrap();
     assert!(node.is_none(), "the machine is offline");
@@ -92,7 +92,7 @@ fn package_is_published_and_installed(root: &Path) -> String {
         machine.publish(&store, machine.draft_package(&project, "tool")?, PublishOptions::default())
     };
     let nar = publish().unwrap().0.package.unwrap().output.nar;
-    assert!(matches!(publish(), Err(Error::Publish(PublishError::Taken { .. }))));
+    assert_matches!(publish(), Err(Error::Publish(PublishError::Taken { .. })));
     fetch().unwrap();
 
     let request = InstallRequest { attributes: vec!["self/tool".into()], ..Default::default() };

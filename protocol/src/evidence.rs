@@ -553,7 +553,7 @@ fn statement(d: &mut Decoder<'_>) -> Result<Unverified, Malformed> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use std::{assert_matches, collections::BTreeMap};
 
     use super::*;
     use crate::{
@@ -654,8 +654,8 @@ mod tests {
         assert_eq!(refused(&zeros), Some(long));
         // The limit is the length of two statements, plus 256 bytes for framing.
         let item = |len| UnverifiedEvidence::from_bytes(&zeros[..len]).unwrap_err();
-        assert!(matches!(item((512 << 10) + 256), DecodeError::Malformed(_)));
-        assert!(matches!(item((512 << 10) + 257), DecodeError::TooLong { .. }));
+        assert_matches!(item((512 << 10) + 256), DecodeError::Malformed(_));
+        assert_matches!(item((512 << 10) + 257), DecodeError::TooLong { .. });
     }
 
     /// Checks that two statements of maximum length fit into one proof.

@@ -205,6 +205,8 @@ impl Head {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::{
         key::SigningKey,
@@ -246,7 +248,7 @@ mod tests {
         assert!(empty.is_empty() && !empty.has_ended());
         let first = next(&empty, 1, succeed(1, 9));
         let other = next(&Head::empty(AttesterKey::from_signing_key(&key(2))), 2, succeed(2, 9));
-        assert!(matches!(empty.follow(&other), Err(FeedError::Attester { .. })));
+        assert_matches!(empty.follow(&other), Err(FeedError::Attester { .. }));
         let ended = empty.follow(&first).unwrap();
         assert_eq!((ended.len(), ended.last(), ended.has_ended()), (1, first.id(), true));
         assert!(!ended.is_empty());
@@ -255,6 +257,6 @@ mod tests {
         assert_eq!(ended.follow(&after), Err(FeedError::Ended { last: 0 }));
         assert_eq!(empty.follow(&after), Err(FeedError::Gap { seq: 1, len: 0 }));
         let forked = Head { last: StatementId::from_bytes([7; 32]), has_ended: false, ..ended };
-        assert!(matches!(forked.follow(&after), Err(FeedError::Fork { seq: 1, .. })));
+        assert_matches!(forked.follow(&after), Err(FeedError::Fork { seq: 1, .. }));
     }
 }

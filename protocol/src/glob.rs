@@ -152,6 +152,8 @@ impl std::fmt::Display for Glob {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[track_caller]
@@ -239,9 +241,9 @@ mod tests {
     #[test]
     fn invalid_patterns_are_refused() {
         for bad in ["", "/a", "a/", "a//b"] {
-            assert!(matches!(Glob::new(bad), Err(GlobError::Empty(_))), "{bad}");
+            assert_matches!(Glob::new(bad), Err(GlobError::Empty(_)), "{bad}");
         }
-        assert!(matches!(Glob::new("x".repeat(1025)), Err(GlobError::TooLong(1025))));
+        assert_matches!(Glob::new("x".repeat(1025)), Err(GlobError::TooLong(1025)));
     }
 
     #[test]

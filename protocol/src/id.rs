@@ -178,13 +178,15 @@ impl NarHash {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn text_of_another_kind_is_refused() {
         let nar = NarHash::from_bytes([7; 32]);
         assert_eq!(nar.to_string().parse(), Ok(nar));
-        assert!(matches!(nar.to_string().parse::<ActionId>(), Err(IdError::Kind { .. })));
+        assert_matches!(nar.to_string().parse::<ActionId>(), Err(IdError::Kind { .. }));
     }
 
     #[test]
@@ -193,7 +195,7 @@ mod tests {
         // The last character encodes only one bit of the hash. `b` sets one of its unused bits.
         let other = format!("{}b", &text[..text.len() - 1]);
         assert_eq!(other.parse::<NarHash>(), Err(IdError::Alphabet { kind: "nar", at: 51 }));
-        assert!(matches!(text.to_uppercase().parse::<NarHash>(), Err(IdError::Kind { .. })));
+        assert_matches!(text.to_uppercase().parse::<NarHash>(), Err(IdError::Kind { .. }));
         assert_eq!(
             text[..text.len() - 1].parse::<NarHash>(),
             Err(IdError::Length { kind: "nar", found: 51 })

@@ -342,6 +342,8 @@ impl Verifier {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn key(n: u8) -> SigningKey {
@@ -378,7 +380,7 @@ mod tests {
                 && shape(&text.to_uppercase())
         );
         let upper = format!("key:{}", text[4..].to_uppercase());
-        assert!(matches!(upper.parse::<AttesterKey>(), Err(KeyError::Alphabet { .. })));
+        assert_matches!(upper.parse::<AttesterKey>(), Err(KeyError::Alphabet { .. }));
     }
 
     /// SPEC §10.1: a secret key also has exactly one text form, which cannot be confused with that

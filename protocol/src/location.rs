@@ -393,7 +393,7 @@ fn check_url(rest: &str) -> Result<(), LocationError> {
         }
         _ => (authority, None),
     };
-    let v6 = host.strip_prefix('[').and_then(|h| h.strip_suffix(']'));
+    let v6 = host.strip_circumfix('[', ']');
     let good = match v6 {
         Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
         None => host.len() <= 253 && host.split('.').all(|label| plain(label, "_-", 63)),
@@ -421,6 +421,8 @@ fn check_url(rest: &str) -> Result<(), LocationError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -462,7 +464,7 @@ mod tests {
         for text in
             ["", "file:///etc/passwd", "HTTPS://a", "ftp://a", "npm", " npm:a@1.0.0", "gem:a@1.0.0"]
         {
-            assert!(matches!(parse(text), LocationError::Kind { .. }), "{text:?}");
+            assert_matches!(parse(text), LocationError::Kind { .. }, "{text:?}");
         }
         let long = format!("https://a/{}", "b".repeat(limits::LOCATION_BYTES_MAX));
         assert_eq!(parse(&long), LocationError::TooLong { found: limits::LOCATION_BYTES_MAX + 10 });
@@ -471,7 +473,7 @@ mod tests {
     #[test]
     fn inexact_version_is_refused() {
         for text in ["npm:a", "npm:@a/b", "pypi:six", "crate:itoa", "npm:@1.0.0"] {
-            assert!(matches!(parse(text), LocationError::NoVersion { .. }), "{text:?}");
+            assert_matches!(parse(text), LocationError::NoVersion { .. }, "{text:?}");
         }
         for version in [
             "",

@@ -218,6 +218,8 @@ as_text!(GuestPath);
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -235,7 +237,7 @@ mod tests {
             );
         }
         assert!(Name::new("x".repeat(128)).is_ok());
-        assert!(matches!(Name::new("x".repeat(129)), Err(NameError::TooLong { found: 129, .. })));
+        assert_matches!(Name::new("x".repeat(129)), Err(NameError::TooLong { found: 129, .. }));
     }
 
     #[test]
@@ -243,9 +245,9 @@ mod tests {
         for good in ["/", "/in/a", "/build/ü.c"] {
             GuestPath::new(good).unwrap();
         }
-        assert!(matches!(GuestPath::new("in"), Err(NameError::Relative(_))));
+        assert_matches!(GuestPath::new("in"), Err(NameError::Relative(_)));
         for bad in ["//", "/a/", "/a//b", "/.", "/a/../b", "/a\0b"] {
-            assert!(matches!(GuestPath::new(bad), Err(NameError::NotPlain(_))), "{bad:?}");
+            assert_matches!(GuestPath::new(bad), Err(NameError::NotPlain(_)), "{bad:?}");
         }
         assert_eq!(GuestPath::new("/in/a/b/c").unwrap().in_input(), Some(("a", "b/c")));
         assert_eq!(GuestPath::new("/in/a").unwrap().in_input(), Some(("a", "")));

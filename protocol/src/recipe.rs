@@ -229,7 +229,7 @@ impl Recipe {
         let Some(top) = components.next() else {
             return false;
         };
-        let output = top.strip_prefix("out-").unwrap_or(top);
+        let output = top.trim_prefix("out-");
         let known = ["build", "tmp"].contains(&top)
             || self.outputs.get(output).is_some_and(|o| o.output_mount()[1..] == *top);
         known && components.next().is_some()

@@ -128,6 +128,8 @@ impl GraphFile {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::{
         derivation::{Input, tests::sample},
@@ -150,13 +152,13 @@ mod tests {
         assert_eq!(file.unhashed.len(), 1);
         let ids = file.ids();
         let result = file.decode(&ids, &mut decoded);
-        assert!(matches!(result, Err(GraphFileError::Derivation(_))));
+        assert_matches!(result, Err(GraphFileError::Derivation(_)));
     }
 
     #[test]
     fn long_file_is_refused() {
         let new = |len| GraphFile::new(vec![0; len]).unwrap_err();
-        assert!(matches!(new(limits::GRAPH_FILE_BYTES_MAX), GraphFileError::Magic));
-        assert!(matches!(new(limits::GRAPH_FILE_BYTES_MAX + 1), GraphFileError::TooLong(_)));
+        assert_matches!(new(limits::GRAPH_FILE_BYTES_MAX), GraphFileError::Magic);
+        assert_matches!(new(limits::GRAPH_FILE_BYTES_MAX + 1), GraphFileError::TooLong(_));
     }
 }

@@ -147,6 +147,8 @@ impl fmt::Debug for Sri {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -154,12 +156,12 @@ mod tests {
         let text = format!("sha256-{}", data_encoding::BASE64.encode(&[1; 32]));
         assert_eq!(text.parse::<Sri>().unwrap().to_string(), text);
         let err = |t: &str| t.parse::<Sri>().unwrap_err();
-        assert!(matches!(err("md5-AAAA"), SriError::Algorithm { .. }));
-        assert!(matches!(err("nothing"), SriError::Algorithm { .. }));
-        assert!(matches!(err("sha256-AAA"), SriError::Base64 { .. }));
+        assert_matches!(err("md5-AAAA"), SriError::Algorithm { .. });
+        assert_matches!(err("nothing"), SriError::Algorithm { .. });
+        assert_matches!(err("sha256-AAA"), SriError::Base64 { .. });
         let joined =
             [[1; 14].as_slice(), &[1; 18]].map(|part| data_encoding::BASE64.encode(part)).concat();
-        assert!(matches!(err(&format!("sha256-{joined}")), SriError::Base64 { .. }));
-        assert!(matches!(err("sha256-AAAA"), SriError::Length { expected: 32, found: 3, .. }));
+        assert_matches!(err(&format!("sha256-{joined}")), SriError::Base64 { .. });
+        assert_matches!(err("sha256-AAAA"), SriError::Length { expected: 32, found: 3, .. });
     }
 }

@@ -513,6 +513,8 @@ impl<'b, C> minicbor::Decode<'b, C> for Platform {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::key::SigningKey;
     use crate::{id::NarHash, output::Output};
@@ -635,7 +637,7 @@ mod tests {
             );
         }
         let anothers = Statement { attester: attester(2), ..statement(0, built()) };
-        assert!(matches!(refused(anothers), SignError::Attester { .. }));
+        assert_matches!(refused(anothers), SignError::Attester { .. });
     }
 
     /// SPEC §10.1 and §10.5: only the attester can sign a statement, and a successor must consent.

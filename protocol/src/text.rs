@@ -41,9 +41,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
 
 /// Like [`decode`], but replaces what is invalid.
 pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
-    decode(bytes).unwrap_or_else(|_| {
-        String::from_utf8_lossy(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes))
-    })
+    decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes.trim_prefix(b"\xef\xbb\xbf")))
 }
 
 /// Like [`decode`], but leaves UTF-8 as it is, for data that is passed on.

@@ -147,6 +147,8 @@ impl<'b> Decode<'b, ()> for Ticket {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::key::SigningKey;
 
@@ -200,8 +202,9 @@ mod tests {
         let long = "a".repeat(limits::ADDRESS_BYTES_MAX + 1);
         for bad in [&[][..], &[""], &["/ip4/1.2.3.4\n"], &["/ipé"], &[&long], &many] {
             let text = ticket(bad).to_string();
-            assert!(
-                matches!(text.parse::<Ticket>(), Err(TicketError::Content(_) | TicketError::Shape)),
+            assert_matches!(
+                text.parse::<Ticket>(),
+                Err(TicketError::Content(_) | TicketError::Shape),
                 "{bad:?}"
             );
         }

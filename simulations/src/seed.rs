@@ -51,8 +51,8 @@ impl Seed {
     /// Returns 32 random bytes.
     pub fn bytes(&mut self) -> [u8; 32] {
         let mut bytes = [0; 32];
-        for chunk in bytes.chunks_exact_mut(8) {
-            chunk.copy_from_slice(&self.draw().to_be_bytes());
+        for chunk in bytes.as_chunks_mut().0 {
+            *chunk = self.draw().to_be_bytes();
         }
         bytes
     }

@@ -462,7 +462,7 @@ fn boot_id() -> [u8; 16] {
         let text = platform::host::boot_id()?;
         let digits: Vec<u32> = text.chars().filter_map(|c| c.to_digit(16)).collect();
         let bytes: Vec<u8> =
-            digits.chunks_exact(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect();
+            digits.as_chunks().0.iter().map(|[high, low]| (high * 16 + low) as u8).collect();
         bytes.try_into().ok()
     };
     read().unwrap_or_default()

@@ -353,6 +353,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn entry(name: &str) -> Entry {
@@ -377,7 +379,7 @@ mod tests {
             Location { len: u32::MAX - 200, ..records[1].at },
             Location { offset: u32::MAX - 200, ..records[1].at },
         ] {
-            assert!(matches!(journal.read(wrong), Err(RecordReadError::Frame { .. })), "{wrong:?}");
+            assert_matches!(journal.read(wrong), Err(RecordReadError::Frame { .. }), "{wrong:?}");
         }
     }
 
@@ -396,7 +398,7 @@ mod tests {
         drop(exclusive);
         for _ in 0..2 {
             let refused = journal.append(vec![entry("b")], |_| panic!("nothing was appended"));
-            assert!(matches!(refused, Err(AppendError::Closed(cause)) if cause.path == path));
+            assert_matches!(refused, Err(AppendError::Closed(cause)) if cause.path == path);
         }
         assert_eq!(std::fs::read(&path).unwrap(), before);
     }

@@ -429,7 +429,7 @@ fn fill_buffer(reader: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
+    use std::{assert_matches, os::unix::fs::PermissionsExt as _};
 
     use super::*;
 
@@ -450,7 +450,7 @@ mod tests {
         let (_home, store) = store();
         let bytes = archive(b"hello");
         let hash = NarHash::from_archive(&bytes);
-        assert!(matches!(store.open_nar(&hash), Err(GetError::Missing { .. })));
+        assert_matches!(store.open_nar(&hash), Err(GetError::Missing { .. }));
         let expected = AddedArchive { hash, size: bytes.len() as u64 };
         for _ in 0..2 {
             assert_eq!(store.add_archive(&bytes[..], Some(hash), 1000).unwrap(), expected);
@@ -472,19 +472,17 @@ mod tests {
         let other = NarHash::from_bytes([0; 32]);
         let admit =
             |bytes: &[u8], expected, limit| store.add_archive(bytes, expected, limit).unwrap_err();
-        assert!(
-            matches!(admit(&bytes, Some(other), 1000), AddArchiveError::Hash { asked, .. } if asked == other)
-        );
-        assert!(matches!(admit(&bytes[1..], None, 1000), AddArchiveError::Format(_)));
-        assert!(matches!(
+        assert_matches!(admit(&bytes, Some(other), 1000), AddArchiveError::Hash { asked, .. } if asked == other);
+        assert_matches!(admit(&bytes[1..], None, 1000), AddArchiveError::Format(_));
+        assert_matches!(
             admit(&bytes, None, bytes.len() as u64 - 1),
             AddArchiveError::TooLong { .. }
-        ));
-        assert!(matches!(admit(b"", None, 1000), AddArchiveError::Format(_)));
-        assert!(matches!(
+        );
+        assert_matches!(admit(b"", None, 1000), AddArchiveError::Format(_));
+        assert_matches!(
             store.add_archive_file(store.temp().unwrap(), None),
             Err(AddArchiveError::Format(_))
-        ));
+        );
         for dir in [&store.home.cas, &store.home.tmp] {
             assert_eq!(fs::read_dir(dir).unwrap().count(), 0);
         }
@@ -497,7 +495,7 @@ mod tests {
         let hash = store.add_archive(&bytes[..], None, 1000).unwrap().hash;
         fs::remove_file(store.nar_path(&hash)).unwrap();
         fs::write(store.nar_path(&hash), b"short").unwrap();
-        assert!(matches!(store.open_nar(&hash), Err(GetError::Damaged { .. })));
+        assert_matches!(store.open_nar(&hash), Err(GetError::Damaged { .. }));
         store.add_archive(&bytes[..], None, 1000).unwrap();
         assert_eq!(store.open_nar(&hash).unwrap().bytes(), bytes);
     }
@@ -520,7 +518,7 @@ mod tests {
 
         write(&evil);
         let error = store.check_nar(&hash).unwrap_err();
-        assert!(matches!(error, GetError::Damaged { source: NarFault::Hash { .. }, .. }));
+        assert_matches!(error, GetError::Damaged { source: NarFault::Hash { .. }, .. });
         assert!(!sealed());
         store.add_archive(&good[..], None, 1000).unwrap();
         assert_eq!(store.open_nar(&hash).unwrap().bytes(), good);

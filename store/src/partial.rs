@@ -296,6 +296,8 @@ fn remove(path: &Path) -> Result<(), DiskError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use protocol::nar;
 
     use super::*;
@@ -415,7 +417,7 @@ mod tests {
         (0..3).for_each(|piece| write(&partial, &bytes, piece));
         fs::remove_file(&partial.part).unwrap();
         let other = open(&store, &bytes);
-        assert!(matches!(store.add_partial_archive(partial), Err(AddArchiveError::Disk(_))));
+        assert_matches!(store.add_partial_archive(partial), Err(AddArchiveError::Disk(_)));
         drop(other);
         assert_eq!(open(&store, &bytes).missing_count(), 3);
         // Garbage collection removes files that are not open.
@@ -440,7 +442,7 @@ mod tests {
         partial.file = whole;
         assert!(partial.sync().is_err());
         assert!(partial.write(2, &bytes[2 * PIECE..]).is_err());
-        assert!(matches!(store.add_partial_archive(partial), Err(AddArchiveError::Disk(_))));
+        assert_matches!(store.add_partial_archive(partial), Err(AddArchiveError::Disk(_)));
         assert_eq!(open(&store, &bytes).missing(), BTreeSet::from([1, 2]));
     }
 
@@ -456,7 +458,7 @@ mod tests {
         all(&partial);
         partial.sync().unwrap();
         partial.file.write_all_at(b"x", 99).unwrap();
-        assert!(matches!(store.add_partial_archive(partial), Err(AddArchiveError::Hash { .. })));
+        assert_matches!(store.add_partial_archive(partial), Err(AddArchiveError::Hash { .. }));
         assert_eq!((files(&store), store.contains(&hash)), (0, false));
         // The bitmap is also ignored if it is incomplete or missing, or if its length is wrong.
         let part = store.home.partial.join(format!("{}.part", hash.to_hex()));

@@ -2,7 +2,7 @@
 
 mod support;
 
-use std::{collections::BTreeSet, io::Write as _};
+use std::{assert_matches, collections::BTreeSet, io::Write as _};
 
 use protocol::{
     id::{ActionId, NarHash},
@@ -129,20 +129,18 @@ fn faulty_entries_cause_specific_errors() {
 
     let (_h, _, e) =
         import(&handmade(&[("actions", &[(&a.id().to_hex(), &b.to_bytes())]), ("nars", &[])]));
-    assert!(
-        matches!(e, Err(ImportError::ActionHash { named, found }) if (named, found) == (a.id(), b.id()))
-    );
+    assert_matches!(e, Err(ImportError::ActionHash { named, found }) if (named, found) == (a.id(), b.id()));
     let (_h, _, e) = import(&handmade(&[("actions", &[(&zeros, b"x")]), ("nars", &[])]));
-    assert!(matches!(e, Err(ImportError::Action { .. })));
+    assert_matches!(e, Err(ImportError::Action { .. }));
     let (_h, _, e) = import(&handmade(&[("actions", &[("README", b"x")]), ("nars", &[])]));
-    assert!(matches!(e, Err(ImportError::Foreign { path }) if path == "actions/README"));
+    assert_matches!(e, Err(ImportError::Foreign { path }) if path == "actions/README");
     let (_h, _, e) = import(&handmade(&[("actions", &[]), ("nars", &[("x\x1b.nar", b"x")])]));
-    assert!(matches!(e, Err(ImportError::Foreign { path }) if path == "nars/x\\x1b.nar"));
+    assert_matches!(e, Err(ImportError::Foreign { path }) if path == "nars/x\\x1b.nar");
 
     // The hash is correct, but the content is not an archive.
     let name_x = format!("{}.nar", NarHash::from_archive(b"x").to_hex());
     let (_h, store, e) = import(&handmade(&[("actions", &[]), ("nars", &[(&name_x, b"x")])]));
-    assert!(matches!(e, Err(ImportError::Nar { source: AddArchiveError::Format(_), .. })));
+    assert_matches!(e, Err(ImportError::Nar { source: AddArchiveError::Format(_), .. }));
     assert!(!store.contains(&NarHash::from_archive(b"x")));
 
     // Entries before the faulty one are still added.
@@ -151,17 +149,17 @@ fn faulty_entries_cause_specific_errors() {
     let last = files[0].0 == name;
     let bytes = handmade(&[("actions", &[(&a.id().to_hex(), &a.to_bytes())]), ("nars", &files)]);
     let (_h, store, e) = import(&bytes);
-    assert!(matches!(e, Err(ImportError::Nar { source: AddArchiveError::Hash { .. }, .. })));
+    assert_matches!(e, Err(ImportError::Nar { source: AddArchiveError::Hash { .. }, .. }));
     assert!(store.action(&a.id()).unwrap().is_some());
     assert_eq!(store.contains(&NarHash::from_archive(&good)), last);
     assert!(!store.contains(&NarHash::from_bytes([0; 32])));
 
     let (bytes, ..) = bundle();
     let (_h, store, e) = import(&bytes[..bytes.len() - 1]);
-    assert!(matches!(e, Err(ImportError::Admit(AddArchiveError::Format(_)))));
+    assert_matches!(e, Err(ImportError::Admit(AddArchiveError::Format(_))));
     assert_eq!(store.usage().unwrap().nars.files, 0);
     let e = store.import(&bytes[..], bytes.len() as u64 - 1);
-    assert!(matches!(e, Err(ImportError::Admit(AddArchiveError::TooLong { .. }))));
+    assert_matches!(e, Err(ImportError::Admit(AddArchiveError::TooLong { .. })));
 }
 
 #[test]
@@ -181,7 +179,7 @@ fn export_of_missing_or_damaged_data_fails() {
     std::fs::remove_file(&path).unwrap();
     std::fs::File::create(&path).unwrap().write_all(&bytes).unwrap();
     let e = store.export(&nars, &actions, &mut out);
-    assert!(matches!(e, Err(ExportError::Damaged { hash: found, .. }) if found == hash));
+    assert_matches!(e, Err(ExportError::Damaged { hash: found, .. }) if found == hash);
     let index = Index::read(&bytes).unwrap();
-    assert!(matches!(index.node_of(protocol::nar::NodeId::ROOT), Node::File { .. }));
+    assert_matches!(index.node_of(protocol::nar::NodeId::ROOT), Node::File { .. });
 }

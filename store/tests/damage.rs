@@ -4,6 +4,7 @@
 mod support;
 
 use std::{
+    assert_matches,
     collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
@@ -184,7 +185,7 @@ fn forgetting_reports_damage() {
     fs::write(segment(home.path()), &bytes).unwrap();
     let attester = AttesterKey::from_signing_key(&SigningKey::from_bytes(&[1; 32]));
     let notices = store.forget(&attester).unwrap();
-    assert!(matches!(notices[..], [Notice::SegmentRewritten { segment: 1, .. }]), "{notices:?}");
+    assert_matches!(notices[..], [Notice::SegmentRewritten { segment: 1, .. }], "{notices:?}");
     assert_eq!(names(&home.path().join("quarantine")), ["00000001.log"]);
     store.check();
     assert_eq!(store.forget(&attester).unwrap(), []);
@@ -385,9 +386,7 @@ fn damaged_archives_are_found_and_moved() {
             let report = store.verify(false, |_, _| {}).unwrap();
             let [damaged] = &report.damaged[..] else { panic!("{report:?}") };
             assert_eq!(damaged.hash, *hash);
-            assert!(
-                matches!(damaged.fault, NarFault::Hash { found } if found == NarHash::from_archive(&bytes))
-            );
+            assert_matches!(damaged.fault, NarFault::Hash { found } if found == NarHash::from_archive(&bytes));
         }
         fs::write(&path, archive).unwrap();
     }

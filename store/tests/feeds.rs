@@ -3,7 +3,7 @@
 
 mod support;
 
-use std::collections::BTreeMap;
+use std::{assert_matches, collections::BTreeMap};
 
 use protocol::{
     evidence::{Evidence, Revocation},
@@ -214,7 +214,7 @@ fn contradicting_statements_are_kept_as_proof() {
     let fork = statement(2, 1, StatementId::from_bytes([9; 32]), built(1, 1));
     let first = statement(2, 0, StatementId::from_bytes([0; 32]), built(0, 0));
     let kept = store.ingest([first, fork].map(Evidence::Statement)).unwrap();
-    assert!(matches!(&kept[..], [Kept::New, Kept::Equivocation(_)]));
+    assert_matches!(&kept[..], [Kept::New, Kept::Equivocation(_)]);
     // This proof comes from another peer.
     let [a, b] = [3, 4].map(|n| statement(3, 0, StatementId::from_bytes([0; 32]), built(0, n)));
     let proof = Evidence::Equivocation(protocol::evidence::Equivocation::new(a, b).unwrap());

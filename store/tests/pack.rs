@@ -2,6 +2,7 @@
 //! original tree.
 
 use std::{
+    assert_matches,
     ffi::OsStr,
     fs,
     io::Write as _,
@@ -170,16 +171,12 @@ fn packing_errors_name_the_path() {
 
     let socket = root.join("sub/socket");
     let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
-    assert!(
-        matches!(error_of(&root), PackError::Special { path, kind: "socket" } if path == socket)
-    );
-    assert!(
-        matches!(error_of(&socket), PackError::Special { path, kind: "socket" } if path == socket)
-    );
+    assert_matches!(error_of(&root), PackError::Special { path, kind: "socket" } if path == socket);
+    assert_matches!(error_of(&socket), PackError::Special { path, kind: "socket" } if path == socket);
     fs::remove_file(&socket).unwrap();
 
-    assert!(matches!(error_of(&root.join("no")), PackError::Disk(e) if e.path == root.join("no")));
-    assert!(matches!(error_of(Path::new("/dev/null")), PackError::Special { kind: "device", .. }));
+    assert_matches!(error_of(&root.join("no")), PackError::Disk(e) if e.path == root.join("no"));
+    assert_matches!(error_of(Path::new("/dev/null")), PackError::Special { kind: "device", .. });
 
     let mut deep = root.clone();
     for _ in 0..64 {
@@ -188,7 +185,7 @@ fn packing_errors_name_the_path() {
     fs::create_dir_all(&deep).unwrap();
     pack(&root, &[], std::io::sink()).unwrap();
     fs::write(deep.join("x"), b"").unwrap();
-    assert!(matches!(error_of(&root), PackError::Rule { path, .. } if path == deep.join("x")));
+    assert_matches!(error_of(&root), PackError::Rule { path, .. } if path == deep.join("x"));
 }
 
 /// Files in `/proc` report a length of 0 but are not empty, so they behave like files that grow
@@ -197,10 +194,7 @@ fn packing_errors_name_the_path() {
 fn changed_file_is_refused() {
     let path = Path::new("/proc/self/status");
     let refused = pack(path, &[], std::io::sink());
-    assert!(
-        matches!(refused, Err(PackError::Changed { announced: 0, found: 1, .. })),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(PackError::Changed { announced: 0, found: 1, .. }));
 }
 
 #[test]
@@ -216,7 +210,7 @@ fn full_destination_is_a_write_error() {
     }
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(&[0; 1 << 20]).unwrap();
-    assert!(matches!(pack(file.path(), &[], Full), Err(PackError::Sink(_))));
+    assert_matches!(pack(file.path(), &[], Full), Err(PackError::Sink(_)));
 }
 
 #[test]
@@ -235,11 +229,11 @@ fn existing_target_is_refused() {
     ] {
         make(&target);
         let refused = unpack(&bytes, &index, &target);
-        assert!(matches!(refused, Err(UnpackError::Exists { path }) if path == target));
+        assert_matches!(refused, Err(UnpackError::Exists { path }) if path == target);
         let _ = fs::remove_file(&target).or_else(|_| fs::remove_dir(&target));
     }
     assert!(!temp.path().join("elsewhere").exists());
-    assert!(matches!(unpack(&bytes, &index, Path::new("/..")), Err(UnpackError::NoName { .. })));
+    assert_matches!(unpack(&bytes, &index, Path::new("/..")), Err(UnpackError::NoName { .. }));
     let refused = unpack(&bytes, &index, &temp.path().join("no/such"));
-    assert!(matches!(refused, Err(UnpackError::Disk(e)) if e.path == temp.path().join("no")));
+    assert_matches!(refused, Err(UnpackError::Disk(e)) if e.path == temp.path().join("no"));
 }

@@ -78,6 +78,7 @@ match sys.argv[1:]:
         items = rust.collect(ROOT)
         promised = sorted(HERE.glob("releases/*/rust.txt"))
         assert promised, "no release lists its Rust items"
-        report([f"{path.parent.name}: {line}" for path in promised for line in sorted(read(path) - items)])
+        report([f"{path.parent.name}: {line}" for path in promised for line in sorted(read(path))
+                if not {line, rust.respelt(line)} & items])
     case _:
         sys.exit(__doc__)

@@ -30,6 +30,11 @@ def signature(code: str) -> str:
     return re.sub(r"(\(|, )(?!self:)[a-z_][a-z_\d]*: ", r"\1", code).removeprefix("pub ")
 
 
+def respelt(line: str) -> str:
+    """Returns a recorded line as today's rustdoc would write it."""
+    return line.replace("+ Sync + Send", "+ Send + Sync").replace("AtomicBool", "Atomic<bool>")
+
+
 def describe(path: str, kind: str, page: str) -> Iterator[str]:
     yield path
     members = re.findall(MEMBER, re.split(OTHERS, page)[0], re.S)

@@ -3,7 +3,7 @@
 //! statements still reach all honest nodes, invalid data reaches none, and memory use stays within
 //! its limit.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{assert_matches, collections::BTreeSet, time::Duration};
 
 use futures::{AsyncWriteExt as _, StreamExt as _};
 use libp2p::{Multiaddr, PeerId, Stream, StreamProtocol, gossipsub::IdentTopic, swarm::SwarmEvent};
@@ -103,7 +103,7 @@ async fn flood_assize_protocols(
     size: u64,
 ) {
     let mut held = Vec::new();
-    for n in 0_u64.. {
+    for n in 0..=u64::MAX {
         let protocol = if n.is_multiple_of(2) { QUERY } else { BLOB };
         let Ok(Ok(mut stream)) =
             timeout(Duration::from_secs(5), streams.open_stream(to, protocol)).await
@@ -171,7 +171,7 @@ fn hash_table_message(n: u64, own_id: PeerId) -> Vec<u8> {
 /// than a node answers.
 async fn flood_libp2p_protocols(mut streams: libp2p_stream::Control, to: PeerId, own_id: PeerId) {
     let mut held = Vec::new();
-    for n in 0_u64.. {
+    for n in 0..=u64::MAX {
         let protocol = [PING, IDENTIFY, IDENTIFY_PUSH, KADEMLIA][(n % 4) as usize].clone();
         let Ok(Ok(mut stream)) =
             timeout(Duration::from_secs(5), streams.open_stream(to, protocol.clone())).await
@@ -474,7 +474,7 @@ async fn unknown_peer_gets_only_shared_builds() {
         if is_signed_by_peer {
             let body = [Body::Built(false_claim.clone())];
             node.store.append_signed(&other, NOW, body).unwrap();
-            assert!(matches!(attest(&node.store, &key, &built).unwrap(), Attested::New(_)));
+            assert_matches!(attest(&node.store, &key, &built).unwrap(), Attested::New(_));
             assert_eq!(attest(&node.store, &key, &built).unwrap(), Attested::Known);
         }
         for request in &requests {
@@ -504,7 +504,7 @@ fn proofs_share_nothing() {
     let claim =
         Body::Built(node::attest::attestation(&built, &AttesterKey::from_signing_key(&other)));
     store.append_signed(&other, NOW, [claim]).unwrap();
-    assert!(matches!(attest(&store, &key, &built).unwrap(), Attested::New(_)));
+    assert_matches!(attest(&store, &key, &built).unwrap(), Attested::New(_));
     let source = *action.inputs().next().unwrap();
     let output = built.outputs[&Name::out()].nar;
     assert!(!store.is_shared_nar(&output) && !store.is_shared_nar(&source));

@@ -218,7 +218,7 @@ fn http_server_survives_traps() {
 #[ignore = "run `.ci/test tests/components`"]
 fn https_uses_certificates_of_the_system() {
     let identity = rcgen::generate_simple_self_signed(["localhost".into()]).unwrap();
-    let key = identity.key_pair.serialize_der().try_into().unwrap();
+    let key = identity.signing_key.serialize_der().try_into().unwrap();
     let provider = rustls::crypto::aws_lc_rs::default_provider();
     let config = rustls::ServerConfig::builder_with_provider(provider.into());
     let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();

@@ -21,7 +21,7 @@ const GROWTH_KIB_MAX: u64 = 16 << 10;
 fn peaks() -> [u64; 2] {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     ["VmHWM:", "VmPeak:"].map(|name| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix("kB"));
+        let line = status.lines().find_map(|line| line.strip_circumfix(name, "kB"));
         line.map_or(0, |number| number.trim().parse().expect("a number"))
     })
 }

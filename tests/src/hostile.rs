@@ -1,5 +1,7 @@
 //! Hostile peers: nodes that send whatever a test wants.
 
+#![expect(unreachable_code, reason = "libp2p's macro also forwards events that cannot occur")]
+
 use std::{
     hash::{DefaultHasher, Hash as _, Hasher as _},
     net::{IpAddr, SocketAddr},

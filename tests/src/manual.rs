@@ -45,8 +45,7 @@ pub fn commands<'m>(manual: &'m str, people: &[&str]) -> Vec<Command<'m>> {
                     );
                     let command =
                         commands.last_mut().expect("the assertion above ensures a command");
-                    let code =
-                        line.strip_prefix("[exit code ").and_then(|line| line.strip_suffix(']'));
+                    let code = line.strip_circumfix("[exit code ", ']');
                     match code.and_then(|code| code.parse().ok()) {
                         Some(code) => command.code = code,
                         None => command.expected.push(line),

@@ -475,6 +475,8 @@ impl Entry {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use protocol::key::SigningKey;
 
     use super::*;
@@ -525,9 +527,7 @@ mod tests {
         let mut roster = roster();
         let before = roster.clone();
         let error = roster.add(name("a"), Attester::new(key(9))).unwrap_err();
-        assert!(
-            matches!(error, RosterError::NameTwice { first, second, .. } if (first, second) == (key(1), key(9)))
-        );
+        assert_matches!(error, RosterError::NameTwice { first, second, .. } if (first, second) == (key(1), key(9)));
         let error = roster.add(name("z"), Attester::new(key(1))).unwrap_err();
         assert!(error.to_string().starts_with("`a` and `z` have the same key, key:"), "{error}");
         assert_eq!(roster, before);
@@ -537,27 +537,25 @@ mod tests {
     fn names_of_attesters_groups_and_policies_differ() {
         let mut roster = roster();
         let error = roster.add(name("g"), Attester::new(key(9))).unwrap_err();
-        assert!(
-            matches!(&error, RosterError::NameIsGroup { name, member } if name.as_str() == "g" && member.as_str() == "a")
-        );
+        assert_matches!(&error, RosterError::NameIsGroup { name, member } if name.as_str() == "g" && member.as_str() == "a");
         let with = |text| Attester { groups: groups(text), ..Attester::new(key(9)) };
         for bad in ["z", "b"] {
             let error = roster.add(name("z"), with(bad)).unwrap_err();
-            assert!(matches!(error, RosterError::NameIsGroup { .. }), "{bad}");
+            assert_matches!(error, RosterError::NameIsGroup { .. }, "{bad}");
         }
         for reserved in ["self", "everyone", "majority", "local-only"] {
-            assert!(matches!(
+            assert_matches!(
                 roster.add(name("z"), with(reserved)),
                 Err(RosterError::Reserved { .. })
-            ));
-            assert!(matches!(
+            );
+            assert_matches!(
                 roster.add(name(reserved), with("g")),
                 Err(RosterError::Reserved { .. })
-            ));
-            assert!(matches!(
+            );
+            assert_matches!(
                 roster.regroup(&name("a"), groups(reserved)),
                 Err(RosterError::Reserved { .. })
-            ));
+            );
         }
     }
 
@@ -569,12 +567,10 @@ mod tests {
         let error = roster.regroup(&name("aa"), groups("h")).unwrap_err();
         assert_eq!(error.to_string(), "unknown builder `aa`; did you mean `a`?");
         assert_eq!(roster.remove(&name("a")).unwrap().key, key(1));
-        assert!(matches!(roster.remove(&name("a")), Err(RosterError::UnknownAttester { .. })));
+        assert_matches!(roster.remove(&name("a")), Err(RosterError::UnknownAttester { .. }));
         assert_eq!(roster.name_of(&key(1)), None);
         roster.check_own(&key(1)).unwrap();
-        assert!(
-            matches!(roster.check_own(&key(2)), Err(RosterError::OwnKey { name }) if name.as_str() == "b")
-        );
+        assert_matches!(roster.check_own(&key(2)), Err(RosterError::OwnKey { name }) if name.as_str() == "b");
     }
 
     #[test]
@@ -583,47 +579,36 @@ mod tests {
         let mut with = Attester::new(key(1));
         with.groups = (0..=limits::GROUPS_MAX).map(|n| name(&format!("g{n}"))).collect();
         let error = roster.add(name("a"), with.clone()).unwrap_err();
-        assert!(
-            matches!(error, RosterError::TooManyGroups { found, .. } if found == limits::GROUPS_MAX + 1)
-        );
+        assert_matches!(error, RosterError::TooManyGroups { found, .. } if found == limits::GROUPS_MAX + 1);
         with.groups.pop_first();
         with.until = Some(LATEST_TIME + 1);
-        assert!(matches!(
-            roster.add(name("a"), with.clone()),
-            Err(RosterError::UntilTooLate { .. })
-        ));
+        assert_matches!(roster.add(name("a"), with.clone()), Err(RosterError::UntilTooLate { .. }));
         with.until = Some(LATEST_TIME);
         with.note = Some("x".repeat(limits::NOTE_BYTES_MAX + 1));
-        assert!(matches!(
-            roster.add(name("a"), with.clone()),
-            Err(RosterError::NoteTooLong { .. })
-        ));
+        assert_matches!(roster.add(name("a"), with.clone()), Err(RosterError::NoteTooLong { .. }));
         with.note = Some("\u{1b}[2J".into());
-        assert!(matches!(
-            roster.add(name("a"), with.clone()),
-            Err(RosterError::NoteControl { .. })
-        ));
+        assert_matches!(roster.add(name("a"), with.clone()), Err(RosterError::NoteControl { .. }));
         with.note = Some("x".repeat(limits::NOTE_BYTES_MAX));
         roster.add(name("a"), with).unwrap();
-        assert!(matches!(
+        assert_matches!(
             roster.add(name("w"), Attester::new(AttesterKey::from_bytes([0; 32]))),
             Err(RosterError::WeakKey { .. })
-        ));
+        );
         for n in 1..limits::ATTESTERS_MAX {
             let mut seed = [7; 32];
             seed[..8].copy_from_slice(&n.to_le_bytes());
             let key = AttesterKey::from_signing_key(&SigningKey::from_bytes(&seed));
             roster.add(name(&format!("m{n}")), Attester::new(key)).unwrap();
         }
-        assert!(matches!(
+        assert_matches!(
             roster.add(name("z"), Attester::new(key(9))),
             Err(RosterError::TooMany { .. })
-        ));
+        );
         let parsed = Roster::parse(&roster.to_json()).unwrap();
         assert_eq!(parsed.len(), limits::ATTESTERS_MAX);
         let long = " ".repeat(limits::ROSTER_BYTES_MAX + 1);
-        assert!(matches!(Roster::parse(&long), Err(RosterError::TooLong { .. })));
-        assert!(matches!(Roster::parse(&long[1..]), Err(RosterError::Json(_))));
+        assert_matches!(Roster::parse(&long), Err(RosterError::TooLong { .. }));
+        assert_matches!(Roster::parse(&long[1..]), Err(RosterError::Json(_)));
     }
 
     #[test]

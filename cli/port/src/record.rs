@@ -90,8 +90,8 @@ impl Archive {
         let name = file_name(path);
         let members = members(&fs::read(path)?)
             .ok_or_else(|| io::Error::other(format!("`{name}` is not a static library")))?;
-        let name = name.strip_suffix(".a").unwrap_or(&name);
-        Ok(Self { name: name.strip_prefix("lib").unwrap_or(name).into(), members })
+        let name = name.trim_suffix(".a");
+        Ok(Self { name: name.trim_prefix("lib").into(), members })
     }
 }
 

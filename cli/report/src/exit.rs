@@ -219,6 +219,13 @@ impl CliError {
 
     /// Prints the error on stderr and returns the exit code.
     pub fn report(&self, json: bool) -> ExitCode {
+        self.print(json);
+        self.code.into()
+    }
+
+    /// Prints the error on stderr.
+    #[doc(hidden)]
+    pub fn print(&self, json: bool) {
         if json {
             let error = serde_json::json!({
                 "code": self.code as u8,
@@ -256,7 +263,6 @@ impl CliError {
                 ));
             }
         }
-        self.code.into()
     }
 }
 

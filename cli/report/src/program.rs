@@ -45,7 +45,7 @@ pub fn exit_code(
         }
         Err(error) => return Err(CliError::from_error(Code::Failed, &error)),
     };
-    error.report(json);
+    error.print(json);
     Ok(ABORTED.into())
 }
 

@@ -101,7 +101,7 @@ fn step(context: &Context, seen: &str) -> Result<(), CliError> {
     let tools = match found {
         Some(Ok(tools)) if pinning::active(machine, &tools).is_some() => Some(tools),
         Some(tools) if is_new => catch_up(context, tools).unwrap_or_else(|error| {
-            error.detail("the project's tools are not on your PATH").report(false);
+            error.detail("the project's tools are not on your PATH").print(false);
             None
         }),
         _ => None,

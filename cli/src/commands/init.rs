@@ -112,7 +112,7 @@ fn elsewhere(enclosing: &Enclosing, chosen: &Path) -> CliError {
     };
 
     let chosen = chosen.real().unwrap_or(chosen.into());
-    let inside = with_slashes(chosen.strip_prefix(top).unwrap_or(&chosen));
+    let inside = with_slashes(chosen.trim_prefix(top));
     let [top, inside] =
         [top.as_path(), &inside].map(|path| output::plain(&quote(&path.to_string_lossy())));
     CliError::new(Code::Failed, message)

@@ -111,13 +111,13 @@ impl Push {
 
     /// Like [`Push::run`]. From now on, this store's node also pushes to the destination.
     pub(super) fn run_and_remember(place: &Path, context: &Context) -> Result<(), CliError> {
-        Self::to(place.into()).run(context)?;
+        Self::to(place.into()).push(context)?;
         Self::remember(place, context)
     }
 
     /// Like [`Push::run_and_remember`], for a new version. Its admin needs the whole link.
     pub(super) fn announce_and_remember(place: &Path, context: &Context) -> Result<(), CliError> {
-        Self { prints_secret: true, ..Self::to(place.into()) }.run(context)?;
+        Self { prints_secret: true, ..Self::to(place.into()) }.push(context)?;
         Self::remember(place, context)
     }
 
@@ -171,16 +171,17 @@ impl Push {
             return Ok(ExitCode::SUCCESS);
         }
 
+        self.push(context)?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn push(self, context: &Context) -> Result<(), CliError> {
         let written = self.write(context)?;
         self.report(context, written)
     }
 
     /// Prints a summary of the push, and the commands for the mirror's users.
-    fn report(
-        self,
-        context: &Context,
-        Written { pushed, link }: Written,
-    ) -> Result<ExitCode, CliError> {
+    fn report(self, context: &Context, Written { pushed, link }: Written) -> Result<(), CliError> {
         let Pushed { archives, signed, releases, .. } = pushed;
         let address = link.as_ref().and_then(|link| link.mirrors.first().cloned()).or(self.url);
         let shows_secret = context.json || self.prints_secret;
@@ -194,7 +195,7 @@ impl Push {
         if context.json {
             let data = json!({ "archives": archives.len(), "bytes": bytes, "signed": signed, "link": link, "releases": releases });
             output::json("push", &data)?;
-            return Ok(ExitCode::SUCCESS);
+            return Ok(());
         }
 
         if self.key_file.is_some() {
@@ -215,7 +216,7 @@ impl Push {
         if !releases.is_empty() && address.is_none() {
             context.tell("replace `URL` with the address of the mirror, or add `--url URL`");
         }
-        Ok(ExitCode::SUCCESS)
+        Ok(())
     }
 }
 

@@ -190,7 +190,7 @@ fn print_with(
         let line = report::policy::attester(name, attester);
         match standings.get(name).and_then(BuilderStanding::doubt) {
             Some(doubt) => {
-                let details = line.strip_prefix(name.as_str()).unwrap_or(&line);
+                let details = line.trim_prefix(name.as_str());
                 output::say(&format!("{name}  {}{details}", doubt.paint()))?;
             }
             None => output::say(&line)?,

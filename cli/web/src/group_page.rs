@@ -206,7 +206,7 @@ fn installation(version: &Name) -> Markup {
             pre.command { "curl -fsSL " (quote(&format!("{address}/install.sh"))) " | sh" }
             pre.command { "irm " (quote(&format!("{address}/install.ps1"))) " | iex" }
         } @else {
-            "Get Assize " (version) ". Ask a member for the executable, which is one file, or compile it in a clone of its source with Rust 1.95 or later."
+            "Get Assize " (version) ". Ask a member for the executable, which is one file, or compile it in a clone of its source with Rust 1.100 or later."
             pre.command { "cargo install --locked --debug --path cli" }
         }
     }

@@ -199,7 +199,7 @@ impl Permission {
             ("env", _) if is_variable => return Ok(Self::Env(value)),
             ("listen", Ok(address)) => return Ok(Self::Listen(address)),
             ("connect", _) => return Ok(Self::Connect(value.parse()?)),
-            ("config", _) if !value.strip_suffix('*').unwrap_or(&value).contains(['/', '*']) => {
+            ("config", _) if !value.trim_suffix('*').contains(['/', '*']) => {
                 return Self::parse("read", format!("{ABOVE}{value}"), bytes_max);
             }
             ("config", _) => "the name of a file, which may end in `*`",

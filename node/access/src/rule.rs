@@ -38,7 +38,7 @@ pub enum Hosts {
 impl Hosts {
     /// Parses one name or address.
     pub fn one(text: &str) -> Option<Self> {
-        let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+        let bare = text.strip_circumfix('[', ']').unwrap_or(text);
         if let Ok(address) = bare.parse::<IpAddr>() {
             return Some(Self::Address(address.to_canonical()));
         }

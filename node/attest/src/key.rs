@@ -346,7 +346,7 @@ fn read(path: &Path) -> Result<Option<KeyFile>, KeyFileError> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
+    use std::{assert_matches, os::unix::fs::PermissionsExt as _};
 
     use super::*;
 
@@ -361,10 +361,10 @@ mod tests {
         assert!(!made && again.attester() == key.attester());
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!((mode(&keys.path()), mode(&home.path().join("keys"))), (0o600, 0o700));
-        assert!(matches!(
+        assert_matches!(
             keys.create(&KeyFile::generate().unwrap(), None),
             Err(KeyFileError::Exists { .. })
-        ));
+        );
         assert_eq!(keys.load().unwrap().unwrap().attester(), key.attester());
     }
 
@@ -376,18 +376,18 @@ mod tests {
         let path = keys.path();
         let text = fs::read_to_string(&path).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
-        assert!(matches!(keys.load(), Err(KeyFileError::Exposed { mode: 0o640, .. })));
+        assert_matches!(keys.load(), Err(KeyFileError::Exposed { mode: 0o640, .. }));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
         for bad in ["", "secret:", &text[1..], &text.replace(text.chars().nth(20).unwrap(), "_")] {
             fs::write(&path, bad).unwrap();
-            assert!(matches!(keys.load(), Err(KeyFileError::Content { .. })), "{bad:?}");
+            assert_matches!(keys.load(), Err(KeyFileError::Content { .. }), "{bad:?}");
         }
         fs::remove_file(&path).unwrap();
         std::os::unix::fs::symlink("/dev/zero", &path).unwrap();
-        assert!(matches!(keys.load(), Err(KeyFileError::Io { .. })));
+        assert_matches!(keys.load(), Err(KeyFileError::Io { .. }));
         fs::remove_file(&path).unwrap();
         fs::create_dir(&path).unwrap();
-        assert!(matches!(keys.load(), Err(KeyFileError::Foreign { .. })));
+        assert_matches!(keys.load(), Err(KeyFileError::Foreign { .. }));
     }
 
     #[test]
@@ -397,8 +397,8 @@ mod tests {
         keys.load_or_create().unwrap();
         fs::write(home.path().join("keys/retired"), "no directory").unwrap();
 
-        assert!(matches!(keys.encrypt(b"secret"), Err(KeyFileError::Io { .. })));
-        assert!(matches!(keys.attesters(), Err(KeyFileError::Io { .. })));
+        assert_matches!(keys.encrypt(b"secret"), Err(KeyFileError::Io { .. }));
+        assert_matches!(keys.attesters(), Err(KeyFileError::Io { .. }));
     }
 
     /// Checks that a succession can be resumed after an interruption at any step.

@@ -52,7 +52,7 @@ use crate::key::{Doubt, KeyFile, KeyFileError, Keys};
 pub use platform::now;
 
 /// Name of the engine in attestations.
-pub const ENGINE: &str = "wasmtime-48.0.12";
+pub const ENGINE: &str = "wasmtime-52.0.1";
 
 /// Interval at which the head of an unchanged feed is signed again.
 const HEAD_INTERVAL: Duration = Duration::from_hours(1);

@@ -29,7 +29,7 @@ pub(crate) enum Origin {
 /// Returns an address in the form in which Cargo compares it.
 fn canonical(address: &str) -> String {
     let address = address.trim_end_matches('/');
-    let address = address.strip_suffix(".git").unwrap_or(address);
+    let address = address.trim_suffix(".git");
     match address.to_lowercase().split_once("://github.com/") {
         Some((_, path)) => format!("https://github.com/{path}"),
         None => address.into(),

@@ -1,6 +1,7 @@
 //! Compares plans with Cargo's own unit graphs.
 
 use std::{
+    assert_matches,
     collections::{BTreeMap, BTreeSet},
     path::Path,
     process::Command,
@@ -160,7 +161,9 @@ fn try_program(target: Option<&str>, config: &str, rules: u32) -> Result<Planned
 }
 
 fn assert_conditions_of_rustc(target: &str, flag: &str) {
-    let mut rustc = Command::new("rustc");
+    // Plans are for the rustc of the package set, and each version has other conditions.
+    let mut rustc = Command::new("rustup");
+    rustc.args(["run", "1.95.0", "rustc"]);
     rustc.args(["-O", "--print=cfg", "--target", target, flag]).env_remove("RUSTC_BOOTSTRAP");
     let output = rustc.output().unwrap();
     assert!(output.status.success(), "{target} {flag}");
@@ -180,6 +183,7 @@ fn assert_conditions_of_rustc(target: &str, flag: &str) {
 }
 
 #[test]
+#[ignore = "run `.ci/test tests/peers`"]
 fn build_script_sees_the_conditions_of_rustc() {
     for (target, table, removed) in [
         ("aarch64-unknown-linux-musl", include_str!("../src/platform/aarch64.txt"), "+sha3,-sha2"),
@@ -356,5 +360,5 @@ fn settings_that_are_not_followed_are_named() {
 fn huge_manifest_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("Cargo.toml"), vec![b' '; 32 << 20]).unwrap();
-    assert!(matches!(try_outline(directory.path()), Err(Error::TooLarge { .. })));
+    assert_matches!(try_outline(directory.path()), Err(Error::TooLarge { .. }));
 }

@@ -241,9 +241,9 @@ fn name_and_content<'a>(
             let name = names.get(parse_number(place)?..)?;
             let end = name.iter().take(NAME_BYTES_MAX).position(|byte| *byte == b'\n')?;
             let name = &name[..end];
-            Some((name.strip_suffix(b"/").unwrap_or(name), content))
+            Some((name.trim_suffix(b"/"), content))
         }
-        short => Some((short.strip_suffix(b"/").unwrap_or(short), content)),
+        short => Some((short.trim_suffix(b"/"), content)),
     }
 }
 

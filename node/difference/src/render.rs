@@ -327,8 +327,9 @@ impl RowWriter {
 
     /// Adds rows of 16 bytes, in hexadecimal and as ASCII.
     fn window(&mut self, kind: RowKind, window: &Window) {
-        let digits = window.hex.as_bytes().chunks_exact(2);
+        let (digits, _) = window.hex.as_bytes().as_chunks::<2>();
         let bytes: Vec<u8> = digits
+            .iter()
             .filter_map(|two| u8::from_str_radix(str::from_utf8(two).ok()?, 16).ok())
             .collect();
         for (n, row) in bytes.chunks(16).enumerate() {

@@ -4,7 +4,7 @@ mod elf;
 mod laws;
 mod wasm;
 
-use std::collections::BTreeMap;
+use std::{assert_matches, collections::BTreeMap};
 
 use protocol::nar::Writer;
 
@@ -234,8 +234,8 @@ fn differences_over_limit_are_counted() {
 #[test]
 fn invalid_archive_is_refused() {
     let whole = nar(&file(""));
-    assert!(matches!(compare(&whole[1..], &whole), Err(CompareError::Left(_))));
-    assert!(matches!(compare(&whole, b""), Err(CompareError::Right(_))));
+    assert_matches!(compare(&whole[1..], &whole), Err(CompareError::Left(_)));
+    assert_matches!(compare(&whole, b""), Err(CompareError::Right(_)));
 }
 
 /// Other programs read the JSON, so its format must stay compatible.

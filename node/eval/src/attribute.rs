@@ -101,6 +101,8 @@ impl fmt::Display for Path {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[track_caller]
@@ -119,7 +121,7 @@ mod tests {
         assert_parses("crate:a@1.0.0:x86_64-linux", &["crate:a@1.0.0:x86_64-linux"]);
         assert_parses("crate:a.version", &["crate:a", "version"]);
         for bad in ["", ".", "a.", ".a", "a..b", "\"a", "\"a\"b", "a\"b", "\"\"", "\"\\"] {
-            assert!(matches!(Path::parse(bad), Err(Fault::Attribute { .. })), "{bad}");
+            assert_matches!(Path::parse(bad), Err(Fault::Attribute { .. }), "{bad}");
         }
     }
 }

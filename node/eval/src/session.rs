@@ -374,7 +374,7 @@ fn suggestion<T: std::fmt::Display>(similar: &[T]) -> Option<String> {
 
 /// Shortens the parser's list of expected alternatives.
 fn shortened_alternatives(all: &str) -> String {
-    let all = all.strip_prefix("one of ").unwrap_or(all);
+    let all = all.trim_prefix("one of ");
     let parts: Vec<&str> = all.split(", ").collect();
     match parts.len() {
         0..=7 => all.to_owned(),

@@ -299,6 +299,8 @@ fn needed(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use protocol::name::Name;
 
     use super::*;
@@ -356,8 +358,9 @@ mod tests {
         };
         assert_eq!(read(&bytes[..]).unwrap(), expected);
         for cut in 0..bytes.len() {
-            assert!(
-                matches!(*read(&bytes[..cut]).unwrap_err().fault, Fault::Answer { .. }),
+            assert_matches!(
+                *read(&bytes[..cut]).unwrap_err().fault,
+                Fault::Answer { .. },
                 "cut at {cut}"
             );
         }

@@ -5,7 +5,7 @@
 //! use the standard test harness.
 
 use std::{
-    fs,
+    assert_matches, fs,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::ExitCode,
@@ -493,8 +493,9 @@ fn input_within_limits_is_evaluated() {
     ] {
         let root = project(&format!("std.length(std.toString({text})) > 0 || true"));
         if let Err(error) = run(&root.path(), None, Mode::Json, &limits(), |_| {}) {
-            assert!(
-                matches!(*error.fault, Fault::CallsTooDeep { .. } | Fault::Runtime { .. }),
+            assert_matches!(
+                *error.fault,
+                Fault::CallsTooDeep { .. } | Fault::Runtime { .. },
                 "{}…: {error}",
                 &text[..30]
             );

@@ -177,6 +177,8 @@ pub(crate) fn precompile(wasm: &[u8], tier: Tier) -> Result<Vec<u8>, Refused> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use sandbox::{module::MODULE_BYTES_MAX, rewrite::rewrite, wasi};
 
     use super::*;
@@ -190,8 +192,8 @@ mod tests {
 
     #[test]
     fn unsupported_modules_are_refused() {
-        assert!(matches!(check(b""), Err(Refused::NotWasm { .. })));
-        assert!(matches!(check(b"#!/bin/sh"), Err(Refused::NotWasm { .. })));
+        assert_matches!(check(b""), Err(Refused::NotWasm { .. }));
+        assert_matches!(check(b"#!/bin/sh"), Err(Refused::NotWasm { .. }));
         assert_eq!(check(b"\0asm\x0d\0\x01\0"), Err(Refused::Component));
         assert_refused(
             "(module (import \"env\" \"clock\" (func)))",

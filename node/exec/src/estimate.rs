@@ -56,6 +56,8 @@ fn percent(used: u64, expected: u64) -> u8 {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -75,6 +77,6 @@ mod tests {
             _ = sender.send(percent)
         }));
         let first = tokio::time::timeout(Duration::from_secs(600), percents.recv()).await;
-        assert!(matches!(first, Ok(Some(1..50))), "{first:?}");
+        assert_matches!(first, Ok(Some(1..50)));
     }
 }

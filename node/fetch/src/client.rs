@@ -182,7 +182,7 @@ fn drain(source: Option<impl Read + Send + 'static>) -> mpsc::Receiver<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::Ordering;
+    use std::{assert_matches, sync::atomic::Ordering};
 
     use super::*;
 
@@ -204,7 +204,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let script = "(sleep 600; touch late) & sleep 600";
         let timed_out = client(dir.path(), 1).run(&["-c", script], &AtomicBool::new(false));
-        assert!(matches!(timed_out, Err(FetchError::ClientTimeout { .. })), "{timed_out:?}");
+        assert_matches!(timed_out, Err(FetchError::ClientTimeout { .. }));
         // A background process that keeps stdout open does not delay the result.
         client(dir.path(), 60)
             .run(&["-c", "(sleep 600; touch late) & echo"], &AtomicBool::new(false))
@@ -214,7 +214,7 @@ mod tests {
             let running = scope.spawn(|| client(dir.path(), 60).run(&["-c", script], &cancel));
             std::thread::sleep(Duration::from_millis(200));
             cancel.store(true, Ordering::Relaxed);
-            assert!(matches!(running.join().unwrap(), Err(FetchError::Cancelled)));
+            assert_matches!(running.join().unwrap(), Err(FetchError::Cancelled));
         });
         assert!(!dir.path().join("late").exists(), "a call has waited for a background process");
     }

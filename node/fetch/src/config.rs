@@ -200,6 +200,8 @@ mod seconds {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -219,11 +221,11 @@ mod tests {
 
     #[test]
     fn invalid_templates_and_prefixes_fail() {
-        assert!(matches!(Template::new("ftp://a/{file}"), Err(MirrorError::Scheme(_))));
-        assert!(matches!(Template::new("http://a/{files}"), Err(MirrorError::Placeholder { .. })));
-        assert!(matches!(Template::new("http://a/{file"), Err(MirrorError::Placeholder { .. })));
-        assert!(matches!(Template::new("http://a/{name}"), Err(MirrorError::Constant(_))));
-        assert!(matches!(Prefix::new("http://a.example"), Err(MirrorError::MissingSlash(_))));
+        assert_matches!(Template::new("ftp://a/{file}"), Err(MirrorError::Scheme(_)));
+        assert_matches!(Template::new("http://a/{files}"), Err(MirrorError::Placeholder { .. }));
+        assert_matches!(Template::new("http://a/{file"), Err(MirrorError::Placeholder { .. }));
+        assert_matches!(Template::new("http://a/{name}"), Err(MirrorError::Constant(_)));
+        assert_matches!(Prefix::new("http://a.example"), Err(MirrorError::MissingSlash(_)));
         let file = Template::new("http://a/{file}").unwrap();
         assert_eq!(file.fill("six", "1.16.0", None), None);
     }

@@ -29,12 +29,12 @@ use std::{
 
 use access::address::private_network;
 use ureq::{
-    Agent, AsSendBody, Body, ProxyProtocol,
+    Agent, AsSendBody, Body,
     http::{Method, Request, Response, Uri, header},
     tls::{RootCerts, TlsConfig},
     unversioned::{
         resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver},
-        transport::{Connector, DefaultConnector, NextTimeout},
+        transport::{DefaultConnector, NextTimeout},
     },
 };
 use url::{Host, Url};
@@ -45,7 +45,6 @@ pub use self::web::{Reply, Web};
 use super::{
     Config, Progress,
     error::{FetchError, quote},
-    forward::Forward,
     logins::{Logins, basic_auth},
     proxy::Proxies,
 };
@@ -216,32 +215,17 @@ impl Client {
             return Err(private_host(url));
         }
         let proxy = self.proxies.choose(url)?;
-        let tunnel = |proxy: &ureq::Proxy| {
-            url.scheme() == "https"
-                || !matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https)
-        };
         let route = Route {
             origin: url.origin(),
             may_be_private,
             proxy: proxy.as_ref().map(|proxy| proxy.uri().clone()),
         };
-        let (through, forwarder) = match proxy {
-            Some(proxy) if tunnel(&proxy) => (Some(proxy), None),
-            other => (None, other),
-        };
-        let create = || self.agent(url, through, forwarder.as_ref());
+        let create = || self.agent(url, proxy);
         let agent = if self.shares_connections { shared_agent(route, create)? } else { create()? };
-        let mut request = Request::get(target(url, forwarder.as_ref()).map_err(failed)?)
+        let mut request = Request::get(target(url).map_err(failed)?)
             .method(&call.method)
             .header(header::ACCEPT, call.accept)
             .header(header::ACCEPT_ENCODING, "identity");
-        if let Some(proxy) = &forwarder {
-            request = request.header(header::HOST, authority(url));
-            if let Some(name) = proxy.username() {
-                let login = basic_auth(name, proxy.password().unwrap_or_default());
-                request = request.header(header::PROXY_AUTHORIZATION, login);
-            }
-        }
         if !url.username().is_empty() || url.password().is_some() {
             let password = percent_decode(url.password().unwrap_or_default());
             let login = basic_auth(&percent_decode(url.username()), &password);
@@ -285,12 +269,7 @@ impl Client {
         url.scheme() == "http" && !matches!(self.proxies.choose(url), Ok(None))
     }
 
-    fn agent(
-        &self,
-        url: &Url,
-        through: Option<ureq::Proxy>,
-        forwarder: Option<&ureq::Proxy>,
-    ) -> Result<Agent, FetchError> {
+    fn agent(&self, url: &Url, proxy: Option<ureq::Proxy>) -> Result<Agent, FetchError> {
         let is_unverified = is_listed(&self.unverified_hosts, url);
         let roots = match &self.roots {
             None if url.scheme() == "https" && !is_unverified => roots::usual()?,
@@ -301,25 +280,16 @@ impl Client {
             .http_status_as_error(false)
             .max_redirects(0)
             .max_idle_connections_per_host(web::CONNECTIONS_MAX)
-            .proxy(through)
+            .proxy(proxy)
             .tls_config(tls.build())
             .user_agent(concat!("assize/", env!("CARGO_PKG_VERSION")))
             .build();
-        Ok(match forwarder {
-            Some(_) => {
-                let forward = Forward { origin: format!("http://{}", authority(url)) };
-                Agent::with_parts(
-                    config,
-                    DefaultConnector::new().chain(forward),
-                    DefaultResolver::default(),
-                )
-            }
-            // A proxy resolves host names itself and decides where to connect.
-            None if is_listed(&self.private_hosts, url) || config.proxy().is_some() => {
-                config.new_agent()
-            }
-            None => Agent::with_parts(config, DefaultConnector::new(), PublicResolver::default()),
-        })
+
+        // A proxy resolves host names itself and decides where to connect.
+        if is_listed(&self.private_hosts, url) || config.proxy().is_some() {
+            return Ok(config.new_agent());
+        }
+        Ok(Agent::with_parts(config, DefaultConnector::new(), PublicResolver::default()))
     }
 
     /// Sends the response head and body to the fetching thread.
@@ -454,24 +424,12 @@ fn redirect(url: &Url, response: &Response<Body>) -> Result<Option<Url>, FetchEr
     Ok(Some(next))
 }
 
-/// Returns the URI to request, which is the URL without its credentials or fragment. If a proxy
-/// forwards the request, the URI contains the proxy's address instead of the server's, with the
-/// same path and query.
-fn target(url: &Url, forwarder: Option<&ureq::Proxy>) -> Result<Uri, ureq::Error> {
-    let path = &url[url::Position::BeforePath..url::Position::AfterQuery];
-    let text = match forwarder {
-        None => format!("{}://{}{path}", url.scheme(), authority(url)),
-        Some(proxy) => {
-            let scheme = if proxy.protocol() == ProxyProtocol::Https { "https" } else { "http" };
-            format!("{scheme}://{}:{}{path}", proxy.host(), proxy.port())
-        }
-    };
-    text.parse::<Uri>().map_err(|error| ureq::Error::Http(error.into()))
-}
-
-fn authority(url: &Url) -> String {
-    let host = url.host_str().unwrap_or_default();
-    url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"))
+/// Returns the URI to request, which is the URL without its credentials or fragment.
+fn target(url: &Url) -> Result<Uri, ureq::Error> {
+    let place = &url[url::Position::BeforeHost..url::Position::AfterQuery];
+    format!("{}://{place}", url.scheme())
+        .parse::<Uri>()
+        .map_err(|error| ureq::Error::Http(error.into()))
 }
 
 fn host_and_port(url: &Url) -> String {
@@ -491,6 +449,8 @@ fn percent_decode(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -514,7 +474,7 @@ mod tests {
         };
         assert_eq!(resolve("http://1.1.1.1/").unwrap()[..], ["1.1.1.1:80".parse().unwrap()]);
         let error = resolve("http://localhost/").unwrap_err();
-        assert!(matches!(error, ureq::Error::Other(error) if error.is::<OnlyPrivateAddresses>()));
+        assert_matches!(error, ureq::Error::Other(error) if error.is::<OnlyPrivateAddresses>());
     }
 
     #[test]

@@ -45,7 +45,6 @@ pub mod debian;
 pub mod debian_version;
 mod error;
 mod fallback;
-mod forward;
 #[doc(hidden)]
 pub mod git;
 mod go;

@@ -187,10 +187,8 @@ impl Settings {
 
 /// Reverses Python's `repr` of a string, as far as is necessary for settings.
 fn unquote(text: &str) -> String {
-    let inner = ['\'', '"']
-        .iter()
-        .find_map(|mark| text.strip_prefix(*mark)?.strip_suffix(*mark))
-        .unwrap_or(text);
+    let inner =
+        ['\'', '"'].iter().find_map(|mark| text.strip_circumfix(*mark, *mark)).unwrap_or(text);
     let mut value = String::new();
     let mut chars = inner.chars();
     while let Some(character) = chars.next() {
@@ -402,6 +400,8 @@ pub(super) fn parse_version(text: &str) -> Option<Version> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const LIST: &str = r"
@@ -451,15 +451,11 @@ global.trusted-host='t.example:8443'
         let all = [sdist.clone(), wheel.clone(), old.clone()];
         assert_eq!(name(&all, 2, None).unwrap(), "six-1.16.0-py2.py3-none-any.whl");
         assert_eq!(name(&all, 9, Some("six-1.16.0.tar.gz")).unwrap(), "six-1.16.0.tar.gz");
-        assert!(
-            matches!(name(&all, 3, None), Err(FetchError::NoFileWithHash { found, .. }) if found.len() == 2)
-        );
-        assert!(matches!(name(&all, 2, Some("six.whl")), Err(FetchError::NoFile { .. })));
+        assert_matches!(name(&all, 3, None), Err(FetchError::NoFileWithHash { found, .. }) if found.len() == 2);
+        assert_matches!(name(&all, 2, Some("six.whl")), Err(FetchError::NoFile { .. }));
         assert_eq!(name(&[old.clone(), plain.clone()], 9, None).unwrap(), "six-1.16.tar.gz");
-        assert!(matches!(name(&[wheel, plain], 9, None), Err(FetchError::AmbiguousFile { .. })));
-        assert!(
-            matches!(name(&[old], 9, None), Err(FetchError::NoFile { found, .. }) if found.is_empty())
-        );
+        assert_matches!(name(&[wheel, plain], 9, None), Err(FetchError::AmbiguousFile { .. }));
+        assert_matches!(name(&[old], 9, None), Err(FetchError::NoFile { found, .. }) if found.is_empty());
     }
 
     fn entry(name: &str, hash: Option<u8>) -> Entry {

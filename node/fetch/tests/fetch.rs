@@ -4,6 +4,7 @@
 //! test binary, and receives its task through an environment variable.
 
 use std::{
+    assert_matches,
     collections::BTreeMap,
     fs,
     path::PathBuf,
@@ -57,7 +58,7 @@ fn fetched_file_is_reused_while_intact() {
     assert_eq!(server.requests().len(), 1);
     fs::write(&path, "something else").unwrap();
     let error = fetching.run().unwrap_err();
-    assert!(matches!(error, FetchError::Offline { .. }), "{error:?}");
+    assert_matches!(error, FetchError::Offline { .. });
 }
 
 #[test]
@@ -93,10 +94,7 @@ fn next_run_resumes_download() {
     let mut fetching = Fetching::new(&[&server.url("/a")]);
     fetching.config.retries = 0;
     let error = fetching.run().unwrap_err();
-    assert!(
-        matches!(error, FetchError::Truncated { expected, .. } if expected == FILE_BYTES as u64),
-        "{error:?}"
-    );
+    assert_matches!(error, FetchError::Truncated { expected, .. } if expected == FILE_BYTES as u64);
     fetching.run().unwrap();
     assert!(
         fetching
@@ -184,7 +182,7 @@ fn redirects_are_followed_up_to_limit() {
     });
     Fetching::new(&[&server.url("/b/c")]).run().unwrap();
     let error = Fetching::new(&[&server.url("/loop")]).run().unwrap_err();
-    assert!(matches!(error, FetchError::TooManyRedirects { limit: 10, .. }), "{error:?}");
+    assert_matches!(error, FetchError::TooManyRedirects { limit: 10, .. });
     let error = Fetching::new(&[&server.url("/ftp")]).run().unwrap_err();
     assert_eq!(error.to_string(), "`ftp://h/a` is not an http or https URL");
     assert_eq!(server.requests().len(), 2 + 11 + 1);
@@ -233,7 +231,7 @@ fn stalled_server_is_abandoned() {
         let mut fetching = Fetching::new(&[&server.url("/a")]);
         (fetching.config.retries, fetching.config.stall_timeout) = (0, Duration::from_millis(400));
         let error = fetching.run().unwrap_err();
-        assert!(matches!(error, FetchError::Stalled { .. }), "{error:?}");
+        assert_matches!(error, FetchError::Stalled { .. });
     }
 }
 
@@ -275,11 +273,11 @@ fn only_transient_errors_are_retried() {
     for (status, requests) in [("404 Not Found", 1), ("403 Forbidden", 1), ("500 Oops", 3)] {
         let server = serve(move |_, _, out| write_response(out, status, "", b""));
         let error = Fetching::new(&[&server.url("/a")]).run().unwrap_err();
-        assert!(matches!(error, FetchError::Status { .. }), "{error:?}");
+        assert_matches!(error, FetchError::Status { .. });
         assert_eq!(server.requests().len(), requests, "{status}");
     }
     let error = Fetching::new(&["http://127.0.0.1:9/a"]).run().unwrap_err();
-    assert!(matches!(error, FetchError::Transport { .. }), "{error:?}");
+    assert_matches!(error, FetchError::Transport { .. });
 }
 
 #[test]
@@ -302,7 +300,7 @@ fn cancelled_fetch_does_not_wait_for_the_server() {
     fetching.config.stall_timeout = Duration::from_hours(24);
 
     let error = fetching.run().unwrap_err();
-    assert!(matches!(error, FetchError::Cancelled), "{error:?}");
+    assert_matches!(error, FetchError::Cancelled);
     assert_eq!(server.requests().len(), 1);
 }
 
@@ -386,7 +384,7 @@ fn private_hosts_need_permission() {
     };
     for host in ["127.0.0.1", "localhost", "[::ffff:127.0.0.1]", "0.0.0.0"] {
         let error = with_hosts(&format!("http://{host}:{port}/a"), &[]).run().unwrap_err();
-        assert!(matches!(error, FetchError::PrivateHost { .. }), "{error:?}");
+        assert_matches!(error, FetchError::PrivateHost { .. });
     }
     let error = with_hosts(&redirecting.url("/a"), &[&redirecting.address]).run().unwrap_err();
     assert!(error.hint().unwrap().contains(&private.address), "{error:?}");
@@ -420,13 +418,13 @@ fn extreme_length_of_resumed_download_is_refused() {
         }
     });
     let error = Fetching::new(&[&server.url("/a")]).run().unwrap_err();
-    assert!(matches!(error, FetchError::TooLong { found: Some(u64::MAX), .. }), "{error:?}");
+    assert_matches!(error, FetchError::TooLong { found: Some(u64::MAX), .. });
 }
 
 #[test]
 fn invalid_location_is_refused() {
     let error = Fetching::new(&["file:///absent"]).run().unwrap_err();
-    assert!(matches!(error, FetchError::Location(_)), "{error:?}");
+    assert_matches!(error, FetchError::Location(_));
 }
 
 #[test]
@@ -526,12 +524,9 @@ fn npm_location_gives_tarball() {
     let mut fetching = Fetching::new(&["npm:is-number@7.0.0"]);
     fetching.sri = Sri::new(Algorithm::Sha512, vec![0; 64]).unwrap();
     let error = fetching.run().unwrap_err();
-    assert!(
-        matches!(&error, FetchError::Hash { found, .. } if found.to_string() == IS_NUMBER),
-        "{error:?}"
-    );
+    assert_matches!(&error, FetchError::Hash { found, .. } if found.to_string() == IS_NUMBER);
     let error = Fetching::new(&["npm:is-number@7.0.99"]).run().unwrap_err();
-    assert!(matches!(&error, FetchError::ClientFailed { client: "npm", .. }), "{error:?}");
+    assert_matches!(&error, FetchError::ClientFailed { client: "npm", .. });
 }
 
 #[test]
@@ -744,12 +739,11 @@ fn tls() -> (rustls::ServerConfig, String) {
     let mut params = rcgen::CertificateParams::default();
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     let ca_key = rcgen::KeyPair::generate().unwrap();
-    let ca = params.self_signed(&ca_key).unwrap();
+    let ca = rcgen::CertifiedIssuer::self_signed(params, ca_key).unwrap();
     let key = rcgen::KeyPair::generate().unwrap();
     let params = rcgen::CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
-    let certificate = params.signed_by(&key, &ca, &ca_key).unwrap();
-    #[allow(deprecated, reason = "a test needs no post-quantum cryptography")]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let certificate = params.signed_by(&key, &ca).unwrap();
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

@@ -95,11 +95,7 @@ impl Destination {
     }
 
     pub(crate) fn check_conditional(&self) -> Result<(), PushError> {
-        self.0
-            .is_conditional()
-            .map_err(io_error("."))?
-            .then_some(())
-            .ok_or(PushError::Unconditional)
+        self.0.is_conditional().map_err(io_error("."))?.ok_or(PushError::Unconditional)
     }
 
     pub(crate) fn exists(&self, path: &str) -> Result<bool, PushError> {

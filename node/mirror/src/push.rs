@@ -135,7 +135,7 @@ pub(crate) fn parse_copy(known: &FeedFile, file: &[u8]) -> Result<FeedFile, Push
 pub fn check_own(to: &Destination, store: &Store, key: AttesterKey) -> Result<(), PushError> {
     let Some(file) = to.read(&feed_path(&key))? else { return Ok(()) };
     let known = FeedFile::from_store(store, key)?;
-    known.covers(&parse_copy(&known, &file)?).then_some(()).ok_or(PushError::Behind(key))
+    known.covers(&parse_copy(&known, &file)?).ok_or(PushError::Behind(key))
 }
 
 /// Like [`check_own`], for a destination that gets long feeds in segments.

@@ -87,7 +87,7 @@ impl MirrorFile {
             ("archives", None) => Self::Archive(nar()?),
             ("archives", Some("zst")) => Self::CompressedArchive(nar()?),
             ("archives", Some(suffix)) => {
-                let base = suffix.strip_prefix("from.")?.strip_suffix(".zst")?;
+                let base = suffix.strip_circumfix("from.", ".zst")?;
                 Self::Patch { nar: nar()?, base: format!("nar:{base}").parse().ok()? }
             }
             _ => return None,

@@ -14,6 +14,8 @@
 //! | relay, dcutr | nodes that cannot be reached directly | the class's budget |
 //! | Assize's own | requests, pieces of archives | see `driver.rs` |
 
+#![expect(unreachable_code, reason = "libp2p's macro also forwards events that cannot occur")]
+
 use std::{error::Error, num::NonZeroU32, time::Duration};
 
 use libp2p::{

@@ -243,6 +243,8 @@ impl PeersFile {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const ID: &str = "12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5";
@@ -257,16 +259,13 @@ mod tests {
         assert!(peers.add(&address(&format!("/dns/example.org/udp/5/quic-v1/p2p/{id}"))).unwrap());
         assert_eq!(peers.peers[&id.parse().unwrap()].len(), 2);
         for bad in ["/ip4/1.2.3.4/tcp/5".to_owned(), format!("/p2p/{id}")] {
-            assert!(
-                matches!(peers.add(&address(&bad)), Err(PeersError::MissingPeerId(_))),
-                "{bad}"
-            );
+            assert_matches!(peers.add(&address(&bad)), Err(PeersError::MissingPeerId(_)), "{bad}");
         }
         for n in 2..ADDRESSES_PER_NODE_MAX {
             peers.add(&address(&format!("/ip4/1.2.3.4/tcp/{n}0/p2p/{id}"))).unwrap();
         }
         let more = peers.add(&address(&format!("/ip4/1.2.3.4/tcp/9/p2p/{id}")));
-        assert!(matches!(more, Err(PeersError::TooMany { what: "addresses", .. })));
+        assert_matches!(more, Err(PeersError::TooMany { what: "addresses", .. }));
     }
 
     #[test]
@@ -284,7 +283,7 @@ mod tests {
             &format!("{{\"peers\": {{\"{ID}\": [{many}]}}}}"),
         ] {
             std::fs::write(file.path(), bad).unwrap();
-            assert!(matches!(file.read(), Err(PeersError::Content { .. })), "{bad}");
+            assert_matches!(file.read(), Err(PeersError::Content { .. }), "{bad}");
         }
     }
 }

@@ -399,7 +399,7 @@ impl Profile {
             Vec::from_iter(programs.into_keys().chain(extras::second_commands(&directory)));
         let _ = self.write_launchers(&directory, CURRENT, commands.iter());
         let current = self.directory.join(CURRENT);
-        let relative = current.strip_prefix(&self.home).unwrap_or(&current);
+        let relative = current.trim_prefix(&self.home);
         if HAS_SCRIPTS {
             self.link(&self.bin(), &relative.join("bin"))?;
             let share = self.home.join("share");

@@ -39,14 +39,14 @@ pub(crate) fn resolve(
     follow: bool,
     mut visit: impl FnMut(&Path) -> bool,
 ) -> Result<PathBuf> {
-    walk(PathBuf::new(), path, follow, |at| visit(at).then_some(()).ok_or(Errno::NOENT))
+    walk(PathBuf::new(), path, follow, |at| visit(at).ok_or(Errno::NOENT))
 }
 
 /// Resolves a relative path that must never leave `top`.
 pub(crate) fn beneath(top: &Path, path: &Path, follow: bool) -> Result<PathBuf> {
     let has_drive = matches!(path.components().next(), Some(Component::Prefix(_)));
     let path = path.strip_prefix(top).ok().filter(|_| has_drive).unwrap_or(path);
-    walk(top.into(), path, follow, |at| at.starts_with(top).then_some(()).ok_or(Errno::PERM))
+    walk(top.into(), path, follow, |at| at.starts_with(top).ok_or(Errno::PERM))
 }
 
 /// Follows `path` from the directory `at`, one name at a time, and calls `visit` after each step.

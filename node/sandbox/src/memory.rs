@@ -51,7 +51,7 @@ impl<'m> Mem<'m> {
     }
 
     pub(crate) fn check(&self, at: u32, len: u32) -> Result<(), Errno> {
-        self.memory.contains(at, len).then_some(()).ok_or(Errno::Fault)
+        self.memory.contains(at, len).ok_or(Errno::Fault)
     }
 
     /// Returns bytes that the guest passes to the call, such as a path, and records their region.

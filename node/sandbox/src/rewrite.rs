@@ -9,11 +9,13 @@
 //!
 //! No index changes. The engine validates the result, which is invalid if the original is.
 
+use std::ops::Range;
+
 use wasm_encoder::{BlockType as Block, Encode as _, Ieee32, Ieee64, InstructionSink};
 use wasmparser::{
     BinaryReaderError, BlockType, CompositeInnerType, ElementItems, ExternalKind, FuncType,
     FunctionBody, Parser, Payload, RefType, TableInit, TypeRef, ValType, VisitOperator,
-    VisitSimdOperator,
+    VisitSimdOperator, WasmFeatures,
 };
 
 use crate::module::Refused;
@@ -69,13 +71,27 @@ fn unknown_index() -> Refused {
     Refused::Invalid("an index is out of bounds".into())
 }
 
+/// Returns a parser that refuses the encodings of later proposals, which a browser might accept.
+fn parser() -> Parser {
+    let mut parser = Parser::new(0);
+    // Legacy exceptions have an error of their own.
+    parser.set_features(WasmFeatures::WASM3 | WasmFeatures::LEGACY_EXCEPTIONS);
+    parser
+}
+
+/// Returns the bytes at a range that the parser has reported.
+fn slice(wasm: &[u8], range: Range<u64>) -> Result<&[u8]> {
+    let index = |offset: u64| usize::try_from(offset).map_err(|_| unknown_index());
+    wasm.get(index(range.start)?..index(range.end)?).ok_or_else(unknown_index)
+}
+
 fn is_supported(ty: ValType) -> bool {
     let references = [RefType::FUNCREF, RefType::EXTERNREF, RefType::EXNREF, RefType::NULLEXNREF];
     ty.as_reference_type().is_none_or(|ty| references.contains(&ty))
 }
 
 fn require(is_supported: bool) -> Result<()> {
-    is_supported.then_some(()).ok_or_else(unsupported)
+    is_supported.ok_or_else(unsupported)
 }
 
 /// Returns `true` if a browser's message proves that a rewritten module would trap on every engine.
@@ -90,7 +106,7 @@ pub fn is_own_trap(message: &str) -> bool {
 /// Rewrites a module that has passed [`crate::module::check`]. Custom sections are removed.
 pub fn rewrite(wasm: &[u8]) -> Result<Rewritten> {
     let mut declared = Declarations::default();
-    for payload in Parser::new(0).parse_all(wasm) {
+    for payload in parser().parse_all(wasm) {
         match payload? {
             Payload::CodeSectionStart { .. } => break,
             payload => declared.add(payload)?,
@@ -103,13 +119,13 @@ pub fn rewrite(wasm: &[u8]) -> Result<Rewritten> {
     // The position of the code section's length, and the section's end in the original.
     let mut length_at = 0;
     let mut code_end = 0;
-    for payload in Parser::new(0).parse_all(wasm) {
+    for payload in parser().parse_all(wasm) {
         match payload? {
-            Payload::Version { range, .. } => to.extend(&wasm[range]),
+            Payload::Version { range, .. } => to.extend(slice(wasm, range)?),
             Payload::ExportSection(exports) => {
                 let mut section = Vec::new();
                 exports.count().saturating_add(result.has_start.into()).encode(&mut section);
-                section.extend(&wasm[exports.original_position()..exports.range().end]);
+                section.extend(slice(wasm, exports.original_position()..exports.range().end)?);
                 if let Some(start) = declared.start {
                     START.encode(&mut section);
                     section.push(0);
@@ -136,9 +152,9 @@ pub fn rewrite(wasm: &[u8]) -> Result<Rewritten> {
                     return Err(Refused::Invalid("invalid start function type".into()));
                 }
             }
-            Payload::CodeSectionStart { count, range, .. } if count > 0 => {
+            Payload::CodeSectionStart { count, unchecked_range, .. } if count > 0 => {
                 to.push(CODE_SECTION);
-                (length_at, code_end) = (to.len(), range.end);
+                (length_at, code_end) = (to.len(), unchecked_range.end);
                 to.extend([0; LENGTH_BYTES]);
                 count.encode(to);
             }
@@ -153,7 +169,7 @@ pub fn rewrite(wasm: &[u8]) -> Result<Rewritten> {
             other => {
                 if let Some((id, range)) = other.as_section() {
                     to.push(id);
-                    wasm.get(range).ok_or_else(unknown_index)?.encode(to);
+                    slice(wasm, range)?.encode(to);
                 }
             }
         }
@@ -181,7 +197,7 @@ impl Declarations {
                     let group = group?;
                     require(!group.is_explicit_rec_group())?;
                     for ty in group.into_types() {
-                        require(ty.is_final && ty.supertype_idx.is_none())?;
+                        require(ty.is_final && ty.supertype_idxs.is_empty())?;
                         let CompositeInnerType::Func(ty) = ty.composite_type.inner else {
                             return Err(unsupported());
                         };
@@ -260,7 +276,7 @@ impl Declarations {
             locals.declared = locals.declared.saturating_add(count);
         }
         let mut copied = groups.original_position();
-        let groups = &wasm[begin..copied];
+        let groups = slice(wasm, begin..copied)?;
         let mut code = Vec::new();
         let mut operators = body.get_operators_reader()?;
         while !operators.eof() {
@@ -276,7 +292,7 @@ impl Declarations {
                 Kind::RelaxedSimd => return Err(Refused::RelaxedSimd),
                 Kind::LegacyException => return Err(Refused::LegacyExceptions),
                 Kind::Float(float) => {
-                    code.extend(&wasm[copied..end]);
+                    code.extend(slice(wasm, copied..end)?);
                     copied = end;
                     canonicalize(&mut InstructionSink::new(&mut code), float, &mut locals);
                     continue;
@@ -284,7 +300,7 @@ impl Declarations {
                 Kind::MemoryGrow(index) => (self.memories.get(index as usize), index, false),
                 Kind::TableGrow(index) => (self.tables.get(index as usize), index, true),
             };
-            code.extend(&wasm[copied..at]);
+            code.extend(slice(wasm, copied..at)?);
             copied = end;
             let maximum = *maximum.ok_or_else(unknown_index)?;
             grow(&mut InstructionSink::new(&mut code), index, is_table, maximum, &mut locals);
@@ -296,7 +312,7 @@ impl Declarations {
             head.push(1);
             ty.encode(&mut head);
         }
-        Ok([&head, &code, &wasm[copied..body.range().end]].concat())
+        Ok([&head, &code, slice(wasm, copied..body.range().end)?].concat())
     }
 }
 
@@ -527,6 +543,8 @@ mod tests {
             "(func (drop (ref.as_non_null (ref.null func))))",
             "(func (param v128) (drop (i8x16.relaxed_swizzle (local.get 0) (local.get 0))))",
             "(func try catch_all end)",
+            "(memory 1) (func (drop (i32.atomic.load acqrel (i32.const 0))))",
+            "(import \"a\" (item \"b\" (func)) (item \"c\" (func)))",
             "(func (export \"_start\") (param i32))",
         ] {
             let wasm = wat::parse_str(format!("(module {field})")).unwrap();

@@ -30,7 +30,7 @@ pub fn is_generated_config(path: &Path) -> bool {
     let policy = [START]
         .iter()
         .chain(&crate::compat::POLICY_STARTS)
-        .find_map(|start| text.strip_prefix(start)?.strip_suffix(END));
+        .find_map(|start| text.strip_circumfix(start, END));
     let is_threshold = |policy: Value| {
         policy
             == json!({ "rule": { "atLeast": policy["rule"]["atLeast"], "of": policy["rule"]["of"] } })

@@ -198,6 +198,8 @@ pub fn dump_file<W: io::Write>(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::super::{Index, Node, NodeId};
@@ -309,8 +311,8 @@ mod tests {
     fn wrong_file_length_is_refused() {
         let write = |len| dump_file(Vec::new(), false, len, &b"hello"[..]);
         assert!(write(5).is_ok());
-        assert!(matches!(write(4), Err(WriteError::Length { announced: 4, found: 5 })));
-        assert!(matches!(write(6), Err(WriteError::Length { announced: 6, found: 5 })));
+        assert_matches!(write(4), Err(WriteError::Length { announced: 4, found: 5 }));
+        assert_matches!(write(6), Err(WriteError::Length { announced: 6, found: 5 }));
     }
 
     #[test]
@@ -329,6 +331,6 @@ mod tests {
             })
         };
         assert!(Index::read(&nest(64).unwrap()).is_ok());
-        assert!(matches!(nest(65), Err(WriteError::Rule(Fault::TooDeep))));
+        assert_matches!(nest(65), Err(WriteError::Rule(Fault::TooDeep)));
     }
 }

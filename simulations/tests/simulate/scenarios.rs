@@ -1,4 +1,4 @@
-use std::{env, ops::Range, thread};
+use std::{assert_matches, env, ops::Range, thread};
 
 use simulations::{
     invariants::Violation,
@@ -73,8 +73,9 @@ fn nothing_is_rebuilt_without_request() {
     let mut requests = read_scenario("rebuild_requests");
     requests.builder.retain(|builders| builders.kind != BuilderKind::Request);
     let failure = World::new(&requests, 1, None, Trace::off()).run(None).unwrap_err();
-    assert!(
-        matches!(failure.violation, Violation::Stuck { accepted: 0, expected: 10, .. }),
+    assert_matches!(
+        failure.violation,
+        Violation::Stuck { accepted: 0, expected: 10, .. },
         "{failure:?}"
     );
 }

@@ -31,6 +31,10 @@ pub fn confine_and_verify<'p>(
     let opens = |path: &&&Path| std::fs::File::open(path).is_ok();
     // The paths are in at most two places, such as the store and the cache.
     let samples = Vec::from_iter(readable.first().into_iter().chain(readable.last()).filter(opens));
+    #[cfg_attr(
+        not(target_os = "linux"),
+        expect(unreachable_code, reason = "it cannot fail there")
+    )]
     confine(&readable, scratch).map_err(|error| error.to_string())?;
     match samples.into_iter().find(|path| !opens(path)) {
         Some(path) => Err(format!(

@@ -2,7 +2,7 @@
 //! watchdogs that the others need.
 
 use std::{
-    env,
+    assert_matches, env,
     hint::black_box,
     io::{self, Read as _},
     process::{Command, Stdio},
@@ -63,8 +63,9 @@ fn main() {
         |role: &str| process::death(own(role).output().unwrap().status).map(|(cause, _)| cause);
     assert_eq!(death("cpu system"), Some(Death::TimeUp));
     for how in ["system", "watchdog"] {
-        assert!(
-            matches!(death(&format!("memory {how}")), Some(Death::Killed | Death::Aborted)),
+        assert_matches!(
+            death(&format!("memory {how}")),
+            Some(Death::Killed | Death::Aborted),
             "{how}"
         );
         let orphaned = own(&format!("parent {how}")).output().unwrap();

@@ -121,6 +121,7 @@ impl BufferedIndex {
 #[cfg(test)]
 mod tests {
     use std::{
+        assert_matches,
         panic::{AssertUnwindSafe, catch_unwind},
         path::{Path, PathBuf},
     };
@@ -495,21 +496,18 @@ mod tests {
                 let absent =
                     |error: &LookupError| matches!(error, LookupError::Index(IndexError::Closed));
                 let first = store.attested_actions().unwrap_err();
-                assert!(matches!(first, LookupError::Index(IndexError::InvalidValue)), "{first:?}");
+                assert_matches!(first, LookupError::Index(IndexError::InvalidValue));
                 assert!(absent(&store.attesters().unwrap_err()));
                 assert!(absent(&store.key_evidence(&attester()).unwrap_err()));
                 let error = ingest(&store, &statements[10..20]).unwrap_err();
-                assert!(
-                    matches!(
-                        error,
-                        IngestError::Record(RecordError::Unindexed(IndexError::Closed))
-                    ),
-                    "{error:?}"
+                assert_matches!(
+                    error,
+                    IngestError::Record(RecordError::Unindexed(IndexError::Closed))
                 );
                 recorded = 20;
                 // The head of the feed can no longer be read.
                 let error = ingest(&store, &statements[20..]).unwrap_err();
-                assert!(matches!(&error, IngestError::Lookup(error) if absent(error)));
+                assert_matches!(&error, IngestError::Lookup(error) if absent(error));
                 assert!(!store.verify(false, |_, _| {}).unwrap().is_clean());
                 store.check();
             }

@@ -1,6 +1,6 @@
 //! One test for each row of the table in SPEC §25.4, and for servers that fail in other ways.
 
-use std::net::TcpListener;
+use std::{assert_matches, net::TcpListener};
 
 use super::{club::Club, servers::Host};
 
@@ -167,10 +167,8 @@ fn watcher_sees_only_paths(club: &Club) {
     let first = requests("join dave; dave fetch a").concat();
     assert!(first.contains(archive.trim()) && !first.contains(key.trim()), "{first}");
     let idle = requests("dave fetch a");
-    assert!(
-        matches!(&idle[..], [a, b] if a.starts_with("group/3 4") && b.starts_with("heads 200")),
-        "{idle:?}"
-    );
+    assert_matches!(&idle[..], [a, b] if a.starts_with("group/3 4") && b.starts_with("heads 200"),
+        "{idle:?}");
     club.ok("carol group build b; carol -q push $DEST/alice");
     let news = requests("dave fetch a");
     // The archives are Carol's new report, and the page of her results.

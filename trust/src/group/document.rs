@@ -236,7 +236,7 @@ impl Document {
 
     /// Fails if the version has expired at `now`.
     pub fn check_expiry(&self, now: u64) -> Result<(), GroupError> {
-        (now < self.terms.expires).then_some(()).ok_or(GroupError::Expired(self.terms.expires))
+        (now < self.terms.expires).ok_or(GroupError::Expired(self.terms.expires))
     }
 }
 

@@ -76,7 +76,7 @@ impl PackageSet {
 }
 
 fn require(holds: bool, field: &'static str, rule: &'static str) -> Result<(), GroupError> {
-    holds.then_some(()).ok_or(GroupError::Field { field, rule })
+    holds.ok_or(GroupError::Field { field, rule })
 }
 
 fn is_short_set(list: &[impl Ord]) -> bool {

@@ -1,5 +1,7 @@
 //! Tests of keys with successors, and of names with the same successor.
 
+use std::assert_matches;
+
 use serde_json::json;
 use trust::{key_status::KeyStatuses, ledger::Ineligible, limits};
 
@@ -69,7 +71,7 @@ fn invalid_succession_is_not_followed() {
     assert_eq!(Case::signed("a", json!(ONE), all.into_iter().rev()).votes(), "");
     let case = Case::signed("a", json!(ONE), &statements).with(equivocation(&statements[1], &fork));
     assert_eq!(case.votes(), "");
-    assert!(matches!(case.voters().ineligible()[&name("a")], Ineligible::Invalidated(_)));
+    assert_matches!(case.voters().ineligible()[&name("a")], Ineligible::Invalidated(_));
 }
 
 /// A thief's retraction or succession has no effect after the key is revoked.

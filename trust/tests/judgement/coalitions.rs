@@ -1,6 +1,9 @@
 //! Compares the search for the smallest coalition with an exhaustive search.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    assert_matches,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use proptest::prelude::*;
 use protocol::{
@@ -143,7 +146,7 @@ fn large_roster_of_similar_operators_has_exact_result() {
     ] } });
     let policy = Policy::compile(&policy, &roster(&people.join(",")), NOW).unwrap();
     let exposure = who_can_fool(&policy.for_package(&name("lua")), &BTreeMap::new());
-    assert!(matches!(exposure, Exposure::Coalition { smallest: true, .. }));
+    assert_matches!(exposure, Exposure::Coalition { smallest: true, .. });
     assert_eq!(exposure.size(), Some(201));
 }
 

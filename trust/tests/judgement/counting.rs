@@ -1,6 +1,8 @@
 //! Regression tests for vote-counting bugs found in other systems. The comments describe the
 //! original bugs.
 
+use std::assert_matches;
+
 use protocol::{
     key::{Context, Signature, SignatureError},
     statement::{Body, Unverified},
@@ -109,17 +111,17 @@ fn key_with_many_signatures_has_one_vote() {
 fn key_under_second_name_is_refused() {
     let mut two = roster("a");
     let again = trust::roster::Attester::new(key("a"));
-    assert!(matches!(two.add(name("z"), again), Err(RosterError::KeyTwice { .. })));
+    assert_matches!(two.add(name("z"), again), Err(RosterError::KeyTwice { .. }));
     let json = format!(
         r#"{{"version":1,"attesters":{{"a":{{"key":"{0}"}},"z":{{"key":"{0}"}}}}}}"#,
         key("a")
     );
     let error = trust::roster::Roster::parse(&json).unwrap_err();
-    assert!(matches!(error, RosterError::KeyTwice { .. }), "{error}");
+    assert_matches!(error, RosterError::KeyTwice { .. });
     // This machine cannot have a second name, either.
     let mut mine = roster("a, b");
     mine.add(name("laptop"), trust::roster::Attester::new(key("self"))).unwrap();
-    assert!(matches!(mine.check_own(&key("self")), Err(RosterError::OwnKey { .. })));
+    assert_matches!(mine.check_own(&key("self")), Err(RosterError::OwnKey { .. }));
     let case =
         Case { roster: mine, policy: json!("majority"), ..Case::new("", json!(""), "self:1 a:1") };
     assert_eq!((case.outcome().as_str(), case.votes().as_str()), ("pending", "a:1 self:1"));
@@ -203,12 +205,12 @@ fn signature_is_valid_for_one_kind_only() {
         let forged = Signature::sign(&signing_key("a"), context, unsigned);
         let bytes = [forged.as_bytes(), unsigned].concat();
         let error = Unverified::from_bytes(&bytes).unwrap().verify().unwrap_err();
-        assert!(matches!(error, SignatureError::Forged(_)));
+        assert_matches!(error, SignatureError::Forged(_));
     }
     // Retractions, successions and failures are not votes.
     for signed in [feed.retract(0, 0), feed.succeed("b")] {
         assert_eq!(ActionClaim::from_statement(&signed), None);
-        assert!(matches!(signed.statement().body, Body::Retract { .. } | Body::Succeed { .. }));
+        assert_matches!(signed.statement().body, Body::Retract { .. } | Body::Succeed { .. });
     }
 }
 

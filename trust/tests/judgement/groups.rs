@@ -1,5 +1,7 @@
 //! Tests of the rules by which a group changes its members.
 
+use std::assert_matches;
+
 use protocol::{evidence::Evidence, id::NarHash, key::Signature, ticket::Ticket};
 use serde_json::{Map, Value, json};
 use trust::{
@@ -200,7 +202,7 @@ fn chain_refuses_a_fork_and_misses_only_later_versions() {
     let whole = chain(&["a, b", "a, b, c", "a, c"]);
     let [first, second, third] = whole.versions() else { panic!("three versions") };
     let rival = version(Some(first), "a");
-    assert!(matches!(whole.clone().adopt(rival.clone(), 0), Err(GroupError::Fork(2))));
+    assert_matches!(whole.clone().adopt(rival.clone(), 0), Err(GroupError::Fork(2)));
 
     let late = Chain::new(second.clone(), 0).unwrap();
     let lacks =

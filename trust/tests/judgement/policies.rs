@@ -1,5 +1,7 @@
 //! Tests of the policy language.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use trust::{
@@ -267,11 +269,11 @@ fn package_uses_first_matching_override_and_exemption() {
     assert_eq!(outcome("old", "alice:1"), ("pending".into(), RuleSource::Everything));
     let (zlib, because) = outcome("zlib", "carol:1");
     assert_eq!(zlib, "accepted 1");
-    assert!(matches!(because, RuleSource::Exemption { why, .. } if why == "only she builds it"));
+    assert_matches!(because, RuleSource::Exemption { why, .. } if why == "only she builds it");
     // An exemption replaces only the rule. The effect of dissent still comes from the override.
     assert_eq!(outcome("lua-5", "carol:1 bob:2").0, "accepted 1");
     assert_eq!(policy.for_package(&name("gcc")).preset().map(|p| p.name()), Some("strict"));
-    assert!(matches!(outcome("gcc", "").1, RuleSource::Override { index: 2, .. }));
+    assert_matches!(outcome("gcc", "").1, RuleSource::Override { index: 2, .. });
     let notes: Vec<_> = policy.notes().iter().map(ToString::to_string).collect();
     assert_eq!(notes, ["policy.exemptions[0]: the exemption for `old` ended on 2020-01-01"]);
     assert_eq!(policy.package_policies().count(), 1 + 3 + 2);

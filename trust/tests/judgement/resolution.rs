@@ -1,6 +1,7 @@
 //! Tests of resolving whole graphs using only hashes.
 
 use std::{
+    assert_matches,
     collections::{BTreeMap, BTreeSet},
     convert::Infallible,
 };
@@ -382,17 +383,12 @@ fn invalid_graphs_are_refused() {
     let lib = graph.ids["lib"];
     let kept = graph.derivations.remove(&lib).unwrap();
     let error = graph.try_resolve("app", ATTESTERS, two_of_three()).unwrap_err();
-    assert!(
-        matches!(error, ResolveError::Graph(GraphError::Dangling { from, to }) if (from, to) == (graph.ids["app"], lib))
-    );
+    assert_matches!(error, ResolveError::Graph(GraphError::Dangling { from, to }) if (from, to) == (graph.ids["app"], lib));
     // A derivation that is stored under the wrong hash could depend on itself.
     let app = graph.derivations[&graph.ids["app"]].clone();
     graph.derivations.insert(lib, app);
     let error = graph.try_resolve("app", ATTESTERS, two_of_three()).unwrap_err();
-    assert!(
-        matches!(&error, ResolveError::Graph(GraphError::Cycle(name)) if name.as_str() == "app"),
-        "{error}"
-    );
+    assert_matches!(&error, ResolveError::Graph(GraphError::Cycle(name)) if name.as_str() == "app");
     graph.derivations.insert(lib, kept);
     let mut dependent = build("wants", "x", &[]);
     if let protocol::derivation::Kind::Build(build) = dependent.kind().clone() {

@@ -333,6 +333,8 @@ fn printable_line(line: &[u8]) -> Option<String> {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use std::assert_matches;
+
     use protocol::{id::ActionId, name::Name};
 
     use super::*;
@@ -353,7 +355,7 @@ pub(super) mod tests {
         let name = Name::new(name).unwrap();
         let action = ActionId::from_bytes([n; 32]);
         let said = state.handle_event(&id(n), Event::Began { name: &name, action, fetches }, now);
-        assert!(matches!(said, Some(Message::Started(_))));
+        assert_matches!(said, Some(Message::Started(_)));
     }
 
     /// Writes to the log of derivation number `n`.

@@ -25,7 +25,7 @@ fn first_addition(function: &FunctionBody<'_>) -> Option<usize> {
     let mut instructions = function.get_operators_reader().ok()?;
     loop {
         if let (Operator::I32Add, offset) = instructions.read_with_offset().ok()? {
-            return Some(offset);
+            return offset.try_into().ok();
         }
     }
 }

@@ -120,7 +120,7 @@ impl FileArgs {
             })?;
             return Ok(Source::Directory(found.into()));
         };
-        match text.strip_prefix("git+").unwrap_or(text).rsplit_once('#') {
+        match text.trim_prefix("git+").rsplit_once('#') {
             _ if Path::new(text).exists() => Ok(Source::Directory(text.into())),
             Some((url, revision)) if !revision.is_empty() => {
                 let local = std::path::absolute(url).ok().filter(|path| path.exists());

@@ -75,10 +75,7 @@ fn is_markdown(path: &Path) -> bool {
 impl Converter<'_> {
     fn site_path(&self, path: &Path) -> String {
         let path = if is_markdown(path) { path.with_extension("html") } else { path.into() };
-        format!(
-            "{MANUAL}/{}",
-            platform::paths::with_slashes(path.strip_prefix(self.root).unwrap_or(&path)).display()
-        )
+        format!("{MANUAL}/{}", platform::paths::with_slashes(path.trim_prefix(self.root)).display())
     }
 
     /// Returns the new form of a link, and queues its file. Returns `None` if the file is missing,

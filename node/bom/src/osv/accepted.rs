@@ -128,7 +128,7 @@ fn parse_entry(line: &str) -> Result<Entry, String> {
     if !reason.contains(char::is_alphanumeric) {
         return Err(format!("`{shown}` has no reason"));
     }
-    let unquoted = reason.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    let unquoted = reason.strip_circumfix('"', '"');
     let reason = unquoted.unwrap_or(reason).into();
     Ok(Entry { id: id.into(), until: Some(until), reason: Some(reason) })
 }

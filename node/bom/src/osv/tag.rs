@@ -32,7 +32,7 @@ impl Tag {
         // The name of a project can have digits, as in `pcre2-10.42`.
         let project = repository.rsplit('/').next().unwrap_or_default().to_lowercase();
         let text = text.to_lowercase();
-        let text = text.strip_prefix(&project).unwrap_or(&text);
+        let text = text.trim_prefix(&project);
         let text = text.trim_start_matches(|letter: char| !letter.is_ascii_digit());
         let runs = text.split(|letter: char| !letter.is_ascii_alphanumeric()).flat_map(|word| {
             word.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit())
@@ -66,7 +66,7 @@ impl Tag {
         };
         // `git describe` puts a `g` before the commit.
         let has_commit = text.split('-').any(|word| {
-            let word = word.strip_prefix('g').unwrap_or(word);
+            let word = word.trim_prefix('g');
             COMMIT_DIGITS.contains(&word.len()) && is_hex(word) && !is_number(word)
         });
         !parts.is_empty() && parts.iter().all(is_usual) && !has_commit

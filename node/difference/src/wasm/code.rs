@@ -110,8 +110,7 @@ fn window(body: &FunctionBody<'_>, common: u64, module: &Module<'_>) -> Vec<Inst
         }
         window.push_back(step);
     }
-    let shown =
-        window.into_iter().map(|(at, step)| Instruction { at: at as u64, text: step.text(module) });
+    let shown = window.into_iter().map(|(at, step)| Instruction { at, text: step.text(module) });
     shown.collect()
 }
 
@@ -148,7 +147,7 @@ impl<'a> Steps<'a> {
     }
 
     /// Returns the next step, with its offset in the module.
-    fn next(&mut self) -> wasmparser::Result<Option<(usize, Step<'a>)>> {
+    fn next(&mut self) -> wasmparser::Result<Option<(u64, Step<'a>)>> {
         if self.declarations_left > 0 {
             self.declarations_left -= 1;
             let at = self.locals.original_position();

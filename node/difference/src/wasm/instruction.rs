@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 use protocol::plain;
 use wasmparser::{
-    BlockType, BrTable, HeapType, Ieee32, Ieee64, MemArg, Operator, Ordering, RefType, ResumeTable,
-    TryTable, V128, ValType,
+    BlockType, BrTable, HeapType, Ieee32, Ieee64, MemArg, MemArgTarget, Operator, Ordering,
+    RefType, ResumeTable, TryTable, V128, ValType,
 };
 
 use super::{limits, module::Module};
@@ -38,7 +38,7 @@ pub(super) fn shortened(text: &str) -> String {
 
 /// Writes the name of an instruction, for example `i32.add` for `visit_i32_add`.
 fn write_name(visit: &str, to: &mut String) {
-    let name = visit.strip_prefix("visit_").unwrap_or(visit);
+    let name = visit.trim_prefix("visit_");
     match name.split_once('_') {
         Some((space, rest)) if PREFIXES.contains(&space) => {
             // Atomic instructions have a second prefix, as in `i32.atomic.load`.
@@ -139,8 +139,13 @@ impl Operand for BlockType {
 
 impl Operand for MemArg {
     fn write(&self, _: &str, _: &Module<'_>, to: &mut String) {
-        if self.memory != 0 {
-            let _ = write!(to, " {}", self.memory);
+        let _ = match self.target {
+            MemArgTarget::Memory(0) => Ok(()),
+            MemArgTarget::Memory(index) => write!(to, " {index}"),
+            MemArgTarget::Array(index) => write!(to, " (type {index})"),
+        };
+        if let Some(ordering) = self.ordering {
+            let _ = write!(to, " {ordering:?}");
         }
         if self.offset != 0 {
             let _ = write!(to, " offset={}", self.offset);

@@ -24,13 +24,13 @@ const DATA: u8 = 11;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Damage {
     #[error("byte {at}: {message}")]
-    Format { at: usize, message: String },
+    Format { at: u64, message: String },
     #[error("{announced} functions are declared, but {found} are defined")]
     Functions { announced: usize, found: usize },
     #[error("more than {max} {parts}")]
     TooMany { parts: &'static str, max: usize },
     #[error("{part} of {length} bytes exceeds the limit of {max} bytes")]
-    Long { part: &'static str, length: usize, max: usize },
+    Long { part: &'static str, length: u64, max: usize },
 }
 
 impl From<wasmparser::Error> for Damage {
@@ -66,7 +66,7 @@ pub(crate) struct Module<'a> {
 pub(super) struct SectionLocation<'a> {
     id: u8,
     pub(super) custom: Option<&'a str>,
-    range: Range<usize>,
+    range: Range<u64>,
 }
 
 /// A data segment.
@@ -78,7 +78,7 @@ pub(super) struct Segment<'a> {
 impl<'a> Module<'a> {
     /// Reads a module. `bytes` must not contain anything else.
     pub(crate) fn read(bytes: &'a [u8]) -> Result<Self, Damage> {
-        check_length("a module", bytes.len(), limits::MODULE_BYTES_MAX)?;
+        check_length("a module", &(0..bytes.len() as u64), limits::MODULE_BYTES_MAX)?;
         let mut module = Self { bytes, ..Self::default() };
         for payload in Parser::new(0).parse_all(bytes) {
             module.read_payload(payload?)?;
@@ -112,7 +112,7 @@ impl<'a> Module<'a> {
                 }
             }
             Payload::CodeSectionEntry(body) => {
-                check_length("a function", body.range().len(), limits::FUNCTION_BYTES_MAX)?;
+                check_length("a function", &body.range(), limits::FUNCTION_BYTES_MAX)?;
                 push_limited(
                     &mut self.bodies,
                     to_u32_range(body.range()),
@@ -167,8 +167,8 @@ impl<'a> Module<'a> {
         };
         match id {
             CUSTOM | CODE | DATA => {}
-            TYPES => check_length("a type section", range.len(), limits::TYPES_BYTES_MAX)?,
-            _ => check_length("a section", range.len(), limits::SECTION_BYTES_MAX)?,
+            TYPES => check_length("a type section", &range, limits::TYPES_BYTES_MAX)?,
+            _ => check_length("a section", &range, limits::SECTION_BYTES_MAX)?,
         }
         push_limited(
             &mut self.sections,
@@ -192,7 +192,7 @@ impl<'a> Module<'a> {
 
     fn read_types(&mut self, section: wasmparser::TypeSectionReader<'a>) -> Result<(), Damage> {
         let range = section.range();
-        let mut before: Option<(usize, u32)> = None;
+        let mut before: Option<(u64, u32)> = None;
         for group in section.into_iter_with_offsets() {
             let (at, group) = group?;
             self.add_types(before, at)?;
@@ -203,10 +203,11 @@ impl<'a> Module<'a> {
 
     /// Adds the types in `group`, if given. `group` is the offset of the group and the number of
     /// types in it.
-    fn add_types(&mut self, group: Option<(usize, u32)>, end: usize) -> Result<(), Damage> {
+    fn add_types(&mut self, group: Option<(u64, u32)>, end: u64) -> Result<(), Damage> {
         let Some((at, count)) = group else { return Ok(()) };
+        let bytes = self.slice(at..end);
         for nth in 0..count {
-            push_limited(&mut self.types, (&self.bytes[at..end], nth), "types", limits::ITEMS_MAX)?;
+            push_limited(&mut self.types, (bytes, nth), "types", limits::ITEMS_MAX)?;
         }
         Ok(())
     }
@@ -268,13 +269,13 @@ impl<'a> Module<'a> {
     }
 
     fn reader(&self, range: &Range<u32>) -> BinaryReader<'a> {
-        let range = range.start as usize..range.end as usize;
-        BinaryReader::new(&self.bytes[range.clone()], range.start)
+        let (start, end) = (range.start.into(), range.end.into());
+        BinaryReader::new(self.slice(start..end), start)
     }
 
     /// Returns a range of the module's bytes.
-    pub(super) fn slice(&self, range: Range<usize>) -> &'a [u8] {
-        self.bytes.get(range).unwrap_or_default()
+    pub(super) fn slice(&self, range: Range<u64>) -> &'a [u8] {
+        self.bytes.get(range.start as usize..range.end as usize).unwrap_or_default()
     }
 
     pub(super) fn section(&self, section: &SectionLocation<'_>) -> &'a [u8] {
@@ -340,12 +341,13 @@ impl SectionLocation<'_> {
     }
 }
 
-fn to_u32_range(range: Range<usize>) -> Range<u32> {
+fn to_u32_range(range: Range<u64>) -> Range<u32> {
     range.start as u32..range.end as u32
 }
 
-fn check_length(part: &'static str, length: usize, max: usize) -> Result<(), Damage> {
-    if length > max {
+fn check_length(part: &'static str, range: &Range<u64>, max: usize) -> Result<(), Damage> {
+    let length = range.end - range.start;
+    if length > max as u64 {
         return Err(Damage::Long { part, length, max });
     }
     Ok(())

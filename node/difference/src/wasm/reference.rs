@@ -62,7 +62,7 @@ impl<'a> References<'a> {
 
     /// Finds the next instruction with a reference. Returns its start offset, the reference, and
     /// its end offset. The referenced index begins at the second byte of the instruction.
-    pub(super) fn next(&mut self) -> wasmparser::Result<Option<(usize, Reference, usize)>> {
+    pub(super) fn next(&mut self) -> wasmparser::Result<Option<(u64, Reference, u64)>> {
         while !self.operators.eof() {
             let at = self.operators.original_position();
             if let Some(found) = self.operators.visit_operator(&mut ReferenceVisitor)? {

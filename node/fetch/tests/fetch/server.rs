@@ -40,7 +40,7 @@ impl Server {
 impl Request {
     /// Returns the offset from which the rest of the file is requested.
     pub(crate) fn range(&self) -> Option<usize> {
-        self.headers.get("range")?.strip_prefix("bytes=")?.strip_suffix('-')?.parse().ok()
+        self.headers.get("range")?.strip_circumfix("bytes=", '-')?.parse().ok()
     }
 }
 

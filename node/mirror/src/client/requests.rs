@@ -202,7 +202,7 @@ impl Mirrors {
 /// Some hosts send their front page instead of a missing file. Others label every file as HTML, so
 /// only the content tells.
 fn is_page(start: &[u8]) -> bool {
-    let start = start.strip_prefix(b"\xef\xbb\xbf").unwrap_or(start).trim_ascii_start();
+    let start = start.trim_prefix(b"\xef\xbb\xbf").trim_ascii_start();
     let is_text = |bytes: &[u8; 12]| {
         bytes.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace())
     };

@@ -404,6 +404,8 @@ fn load(store: &Store, path: &Path) -> Result<Option<(AttesterKey, Feed)>, Error
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use protocol::{
         evidence::Revocation,
         id::ActionId,
@@ -498,7 +500,7 @@ mod tests {
         assert_eq!(results, [new.clone(), known.clone(), known, new]);
         assert_eq!(feeds.proofs(&attester).unwrap(), [proof(3).into()]);
         let rival = next(1, &Head::after(&statements[0]), 2);
-        assert!(matches!(add(&feeds, &store, &rival), IngestResult::Equivocation(_)));
+        assert_matches!(add(&feeds, &store, &rival), IngestResult::Equivocation(_));
         assert!(feeds.feed_state(&attester).is_some_and(|feed| feed.has_equivocated));
         assert_eq!(
             add(&feeds, &store, &next(1, &Head::after(&statements[1]), 1)),

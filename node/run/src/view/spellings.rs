@@ -60,7 +60,8 @@ impl Spellings {
             }
             _ => false,
         };
-        let named = passed.ancestors().filter(|at| *at != "").find_map(|at| self.named.get(at));
+        let named =
+            passed.ancestors().filter(|at| !at.is_empty()).find_map(|at| self.named.get(at));
         named.copied().unwrap_or_else(guess)
     }
 }

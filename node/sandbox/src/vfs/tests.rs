@@ -5,7 +5,7 @@
 //! build's file system rejects operations that leave the base directory. The host allows them, but
 //! its base directory is nested so deeply that they cause no harm.
 
-use std::{collections::BTreeMap, os::fd::OwnedFd, path::Path};
+use std::{assert_matches, collections::BTreeMap, os::fd::OwnedFd, path::Path};
 
 use proptest::prelude::*;
 use rustix::{
@@ -344,7 +344,7 @@ fn removed_directory_accepts_no_files() {
     vfs.remove_directory(&place, 0).unwrap();
     vfs.check();
     let inside = vfs.resolve_name(id, b"f").unwrap();
-    assert!(matches!(vfs.create(&inside, 0), Err(CallError::Errno(Errno::Noent))));
+    assert_matches!(vfs.create(&inside, 0), Err(CallError::Errno(Errno::Noent)));
     let (this, parent) = vfs.dots(id);
     assert_eq!(this, parent);
     vfs.release(id);
@@ -382,7 +382,7 @@ fn large_and_sparse_files_are_stored_on_disk() {
     vfs.resize(id, 1, 0).unwrap();
     vfs.check();
     assert_eq!(*vfs.read_all(id).unwrap(), [0]);
-    assert!(matches!(vfs.resize(id, 9 << 30, 0), Err(CallError::Abort(Abort::Disk { .. }))));
+    assert_matches!(vfs.resize(id, 9 << 30, 0), Err(CallError::Abort(Abort::Disk { .. })));
 }
 
 #[test]

@@ -237,7 +237,7 @@ impl Finder<'_> {
             false => path.parent()?.strip_prefix(generations).ok()?.parent()?.to_str()?,
         };
         let file = path.file_name()?.to_str()?;
-        let command = file.strip_suffix(std::env::consts::EXE_SUFFIX).unwrap_or(file);
+        let command = file.trim_suffix(std::env::consts::EXE_SUFFIX);
         let (_, program) = profile.command(generation, &command.parse().ok()?).ok()?;
         Some((command.into(), program))
     }

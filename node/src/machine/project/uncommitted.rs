@@ -96,10 +96,7 @@ impl Machine {
             for own in
                 all.iter().filter(|own| ignored::is_in_source(&own.path, &source.path, &exclude))
             {
-                let shown = Difference::new(
-                    own.path.strip_prefix(start).unwrap_or(&own.path).into(),
-                    own.cause,
-                );
+                let shown = Difference::new(own.path.trim_prefix(start).into(), own.cause);
                 if !found.contains(&shown) {
                     found.push(shown);
                 }

@@ -116,7 +116,6 @@ pub(crate) fn lock(file: &File, is_exclusive: bool, waits: bool) -> Result<(), T
     unlock(file);
     records::lock(file, &LOCKED, is_exclusive, waits)
         .map_err(TryLockError::Error)?
-        .then_some(())
         .ok_or(TryLockError::WouldBlock)
 }
 

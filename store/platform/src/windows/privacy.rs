@@ -34,7 +34,7 @@ impl PrivateDirectory {
 
     pub fn create(&self, path: impl AsRef<Path>) -> io::Result<()> {
         let path = path.as_ref();
-        if self.is_recursive && (path.is_dir() || path == "") {
+        if self.is_recursive && (path.is_dir() || path.is_empty()) {
             return Ok(());
         }
         fs::DirBuilder::new().recursive(self.is_recursive).create(path)?;

@@ -47,11 +47,11 @@ fn receive(
 ) -> Relay {
     let heard =
         Input::RebuildRequestReceived { node: node(2), message: 9, request: Some(request.into()) };
-    let relays = peer.handle(heard, Time(now)).into_iter().filter_map(|effect| match effect {
+    let mut relays = peer.handle(heard, Time(now)).into_iter().filter_map(|effect| match effect {
         Effect::Relay { message: 9, decision: relay } => Some(relay),
         _ => None,
     });
-    relays.last().unwrap()
+    relays.next_back().unwrap()
 }
 
 fn request_numbers(peer: &Replicator, now: u64) -> Vec<u64> {

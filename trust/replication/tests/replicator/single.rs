@@ -1,7 +1,7 @@
 //! Tests one state machine with scripted inputs: how it responds, what it requests and relays, and
 //! which limits it imposes on peers.
 
-use std::collections::BTreeSet;
+use std::{assert_matches, collections::BTreeSet};
 
 use protocol::{
     evidence::{Equivocation, Evidence, Revocation, UnverifiedEvidence},
@@ -82,7 +82,7 @@ fn forging_peer_is_banned_for_limited_time() {
             [Effect::Disconnect { node: node(2), reason: Misbehaviour::Banned }]
         );
     }
-    assert!(matches!(again(&mut peer, end)[..], [Effect::SendRequest { .. }]), "the ban has ended");
+    assert_matches!(again(&mut peer, end)[..], [Effect::SendRequest { .. }], "the ban has ended");
 }
 
 /// A download is cancelled while the archive is being verified, and started again before the result
@@ -416,7 +416,7 @@ fn feed_requests_go_to_least_busy_peer() {
     // After one feed is done, the next one is requested.
     let next = peer
         .handle(response_received(sent_requests(&first)[0].1, Response::Items(vec![])), Time(0));
-    assert!(matches!(requested_feeds(&next)[..], [(3, _)]), "{next:?}");
+    assert_matches!(requested_feeds(&next)[..], [(3, _)], "{next:?}");
     // Feeds requested from the disconnected peer are requested again, from the other peer.
     let next = peer.handle(Input::Disconnected { node: node(2) }, Time(0));
     assert_eq!(requested_feeds(&next).len(), limits::FEED_REQUESTS_MAX - 1);
@@ -893,7 +893,7 @@ fn peer_without_strikes_is_asked_first() {
             sought =
                 sent_requests(&peer.handle(response_received(sought[0].1, Response::Absent), now));
         }
-        assert!(matches!(sought[..], [(3, _, Request::Action { .. })]), "{sought:?}");
+        assert_matches!(sought[..], [(3, _, Request::Action { .. })], "{sought:?}");
         let items = Response::Items(vec![statement(&feed(7, 1, None)[0])]);
         let effects = peer.handle(response_received(request_id, items), now);
         let [Effect::Ingest { task, .. }] = effects[..] else { panic!("{effects:?}") };
@@ -977,8 +977,9 @@ fn equal_digest_does_not_replace_heads_that_were_lost() {
         let mut effects = peer.0.signal(greeting(), Time(0));
         effects.extend(peer.handle(Input::Tick, Time(5000)));
 
-        assert!(
-            matches!(effects[..], [Effect::SendRequest { request: Request::Heads { .. }, .. }]),
+        assert_matches!(
+            effects[..],
+            [Effect::SendRequest { request: Request::Heads { .. }, .. }],
             "{effects:?}"
         );
     }

@@ -208,10 +208,7 @@ fn catalogue_matches(offers: Offers) -> Vec<Match> {
     let to_match = |(name, offer): (String, Offer)| Match {
         aliases: aliases.remove(&name).unwrap_or_default(),
         // A name with a dot has quotes, which people do not search for.
-        name: name
-            .strip_prefix('"')
-            .and_then(|name| name.strip_suffix('"'))
-            .map_or(name.clone(), Into::into),
+        name: name.strip_circumfix('"', '"').map_or(name.clone(), Into::into),
         version: offer.version.and_then(|version| Name::new(version).ok()),
         set: false,
         description: offer.description.unwrap_or_default(),

@@ -244,7 +244,7 @@ fn project_path(request: &Request, file: &Path) -> PathBuf {
     let in_set = |(key, directory): (&String, &PathBuf)| {
         Some(Path::new(key).join(file.strip_prefix(directory).ok()?))
     };
-    let in_project = || file.strip_prefix(&request.root).unwrap_or(file).into();
+    let in_project = || file.trim_prefix(&request.root).into();
     request.sets.iter().find_map(in_set).unwrap_or_else(in_project)
 }
 
