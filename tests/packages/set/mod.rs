@@ -648,6 +648,7 @@ fn readme_commands_have_documented_output() {
                 blocks(&readme, "text")[0].lines().map(|line| format!("  {line}\n")),
             );
             assert!(output.out.contains(&lie), "{}", output.out);
+            assert!(output.err.contains(" working on "), "no progress is shown\n{}", output.err);
         }
         subcommands.push(args[0].clone());
     }
