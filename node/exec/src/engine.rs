@@ -180,6 +180,7 @@ mod tests {
     use std::assert_matches;
 
     use sandbox::{module::MODULE_BYTES_MAX, rewrite::rewrite, wasi};
+    use wasmparser::Validator;
 
     use super::*;
 
@@ -220,6 +221,32 @@ mod tests {
         assert_refused("(module (func (export \"_start\")))", "it does not export `memory`");
         let ok = "(module (memory (export \"memory\") 1) (func (export \"_start\")))";
         assert_eq!(check(&wat::parse_str(ok).unwrap()), Ok(()));
+    }
+
+    /// A newer wasmtime or browser may enable these by default, but all builders must agree.
+    #[test]
+    fn node_and_browser_refuse_later_proposals() {
+        for field in [
+            "(func (drop (i32.atomic.load acqrel (i32.const 0))))",
+            "(func (drop (i32.atomic.rmw.add seqcst (i32.const 0) (i32.const 0))))",
+            "(func (atomic.fence acqrel))",
+            "(func (result i64 i64) (i64.mul_wide_u (i64.const 0) (i64.const 0)))",
+            "(memory 1 (pagesize 1))",
+            r#"(import "wasi_snapshot_preview1" (item "sched_yield" (func (result i32))))"#,
+        ] {
+            let text = format!(
+                r#"(module {field} (memory (export "memory") 1) (func (export "_start")))"#
+            );
+            let wasm = wat::parse_str(text).unwrap();
+            Validator::new_with_features(WasmFeatures::all()).validate_all(&wasm).unwrap();
+
+            assert_matches!(
+                precompile(&wasm, Tier::Optimized),
+                Err(Refused::Invalid(_)),
+                "{field}"
+            );
+            assert_matches!(rewrite(&wasm).err(), Some(Refused::Invalid(_)), "{field}");
+        }
     }
 
     #[test]

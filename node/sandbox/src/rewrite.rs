@@ -468,9 +468,21 @@ macro_rules! kind {
     }};
 }
 
+/// Refuses an alignment that is too large, because later proposals put flags into its upper bits.
+/// For example, a browser might read `1 << 4` as the sign that a memory ordering follows.
+macro_rules! check_alignment {
+    (memarg $access:ident) => {
+        if $access.align > $access.max_align {
+            return Kind::Unsupported;
+        }
+    };
+    ($other:ident $argument:ident) => {};
+}
+
 macro_rules! visit {
     ($(@$proposal:ident $name:ident $({ $($argument:ident: $type:ty),* })? => $visit:ident ($($arity:tt)*))*) => {$(
         fn $visit(&mut self $($(, $argument: $type)*)?) -> Kind {
+            $($(check_alignment!($argument $argument);)*)?
             kind!($proposal $name $($($argument)*)?)
         }
     )*};
@@ -543,8 +555,6 @@ mod tests {
             "(func (drop (ref.as_non_null (ref.null func))))",
             "(func (param v128) (drop (i8x16.relaxed_swizzle (local.get 0) (local.get 0))))",
             "(func try catch_all end)",
-            "(memory 1) (func (drop (i32.atomic.load acqrel (i32.const 0))))",
-            "(import \"a\" (item \"b\" (func)) (item \"c\" (func)))",
             "(func (export \"_start\") (param i32))",
         ] {
             let wasm = wat::parse_str(format!("(module {field})")).unwrap();
