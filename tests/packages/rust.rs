@@ -345,7 +345,7 @@ mod large {
     }
 
     #[test]
-    #[ignore = "run `.ci/prove rust/seeds`"]
+    #[ignore = "run `.ci/prove release/itself-crates`"]
     fn pure_crates_of_assize_build() {
         let sandbox = project(sandbox(), "packages: ['protocol', 'trust']");
         sandbox.script(&format!(
