@@ -41,8 +41,29 @@ jobs:
         env: { ASSIZE_RELEASE_URL: '${{ github.server_url }}/${{ github.repository }}/releases/latest/download' }
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with: { name: compilers, path: dist }
+  # Assize builds these itself, so anyone can reproduce them.
+  reproducible:
+    needs: compilers
+    strategy:
+      matrix:
+        target: [x86_64-linux-musl, aarch64-linux-musl]
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with: { persist-credentials: false }
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with: { name: compilers, path: '${{ runner.temp }}/compilers' }
+      - run: rustup default 1.100.1 && cargo install --locked --debug --path cli
+      - name: Build with the compilers of this release
+        env: { TARGET: '${{ matrix.target }}', ASSIZE_RELEASE_URL: 'http://127.0.0.1:8017' }
+        run: |
+          cli/dist/finish "$RUNNER_TEMP/compilers" "$ASSIZE_RELEASE_URL"
+          python3 -m http.server --bind 127.0.0.1 --directory "$RUNNER_TEMP/compilers" 8017 &
+          cli/dist/make dist --target "$TARGET" --address "$ADDRESS"
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with: { name: '${{ matrix.target }}', path: 'dist/assize*' }
   publish:
-    needs: [executables, compilers]
+    needs: [executables, compilers, reproducible]
     runs-on: ubuntu-24.04
     permissions:
       attestations: write

@@ -1,21 +1,31 @@
 // The standard library in the form that the linker can optimize, or compile for another processor.
+//
+// It is compiled from source, because the bitcode in the official library is for a newer LLVM than that of our clang.
 function(assize, packages) {
   local rust = self,
 
-  local converter = rust.singleFileTool('bitcode', assize.source('tools/bitcode.rs')),
   local directory(target) = 'lib/rustlib/%s/lib' % target,
+
+  local units(target, processor, debug) = rust.libraryUnits(target, {
+    rustflags+:: ['-Cdebuginfo=%d' % if debug == 'debug' then 1 else 0] + if processor == 'mvp' then ['-Ctarget-cpu=mvp'] else [],
+    compile(flags, object, optLevel, before=[])::
+      local steps = super.compile(flags, object, optLevel, before);
+      local triple = if std.member(target, 'wasi') then target else 'wasm32-unknown-unknown';
+      // Calls into this crate appear only after the optimization.
+      local isRuntime = std.member(flags, '--crate-name=compiler_builtins');
+      [steps[0], steps[1] { args+: ['--target=' + triple, '-mcpu=mvp'] + if isRuntime then [] else ['-flto'] }],
+  }),
 
   // Returns the `name` and the `recipe` of an archive with the crates. `debug` is 'debug' or 'strip'.
   bitcode(target, processor, debug):: {
     local file = self.name,
+    local crates = units(target, processor, debug),
+    local members = ['/in/%s/lib%s.%s' % [crate.id, crate.id, extension] for crate in crates for extension in ['o', 'rmeta']],
     name: 'rust-std-%s-%s-%s-%s.a' % [rust.version, target, processor, debug],
-    recipe: assize.run({
+    recipe: assize.derivation({
       name: 'rust-std-bitcode',
-      tool: converter,
-      program: 'bitcode.wasm',
-      inputs: { std: rust.libraries[target], clang: rust.toolchain.clang },
-      args: ['/in/std/' + directory(target), '/out/' + file, if std.member(target, 'wasi') then target else 'wasm32-unknown-unknown'] +
-            [processor, debug],
+      inputs: { [crate.id]: crate.build for crate in crates } + { clang: rust.toolchain.clang },
+      steps: [{ run: '/in/clang/' + rust.cc.module, args: rust.cc.argv('ar') + ['rcSD', '--format=gnu', '/out/' + file] + members }],
     }),
   },
 
@@ -31,4 +41,7 @@ function(assize, packages) {
       steps: [{ run: '/in/unpack', args: ['unpack', '/in/crates/' + archive.name, '/out/' + directory(target)] }] +
              if 'official' in self.inputs then [packages.unix.files(['copy', '/in/official/' + libc, '/out/' + libc])] else [],
     }),
+
+  // This library is small, and contracts optimize it anyway, so one form serves all builds.
+  libraries+:: { 'wasm32v1-none': rust.bitcodeLibrary('wasm32v1-none', 'generic', 'strip') },
 }

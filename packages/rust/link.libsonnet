@@ -6,7 +6,7 @@ function(assize, packages, rust)
     local hasWasi = std.member(plan.target, 'wasi');
     local isModule = plan.modules || !hasWasi;
     local triple = if hasWasi then plan.target else 'wasm32-unknown-unknown';
-    local directory = 'lib/rustlib/%s/lib' % plan.target;
+    local libc = '/in/std/lib/rustlib/%s/lib/self-contained' % plan.target;
     local isNarrowed = packages.wasm.narrows(plan.target, instructions);
     // In a program, the system layer replaces functions of the library, whose bitcode says that they never return.
     local library =
@@ -30,22 +30,18 @@ function(assize, packages, rust)
     local module = {
       local this = self,
       commonObjects:: [],
-      // Cargo's default gives shorter names.
-      compile(flags, object, optLevel, before=[])::
-        local steps = super.compile(flags, object, optLevel, before);
-        [steps[0] { args: std.remove(super.args, '-Csymbol-mangling-version=v0') }, steps[1]],
       scriptSettings+:: when(isNarrowed, [
         '%s=%s' % [name, std.join(' ', packages.wasm.cflags(instructions))]
         for name in ['CFLAGS', 'CXXFLAGS']
       ]),
       link(flags, to):: super.link(flags, to) {
         args: this.cc.argv('wasm-ld') + this.generatorFlags +
+              // Cargo refuses undefined functions. Here, they become imports, which a later step compares with the host's.
               ['-zstack-size=1048576', '--stack-first', '--allow-undefined', '--no-demangle', '--no-entry', '-O2'] +
-              ['/build/crate.o', '@/build/crate.link'] + flags +
+              when(hasWasi, [libc + '/crt1-reactor.o']) + ['/build/crate.o', '@/build/crate.link'] + flags +
               // A build script may also name the `libraries` of an override.
               ['-L%s/lib' % std.split(it, '/lib/')[0] for it in flags if std.endsWith(it, '.a')] +
-              (if hasWasi then ['-L/in/std/%s/self-contained' % directory] else ['--export=__heap_base', '--export=__data_end']) +
-              ['-o', to],
+              when(hasWasi, ['-L' + libc, '-lc']) + ['-o', to],
       },
       [if plan.target == 'wasm32-wasip2' then 'finish']:: packages.wasip2.library,
     };

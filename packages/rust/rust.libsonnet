@@ -1,28 +1,43 @@
 // The Rust compiler and its standard library. README.md explains where they come from.
 function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `packages.wasip2`')
-  local pinned(name) = assize.fetch({ name: name } + (import 'files.json')[name]) {
-    local license = 'MIT OR Apache-2.0',
-    local libc = { purl: 'pkg:generic/wasi-libc', license: 'MIT AND BSD-2-Clause AND CC0-1.0' },
-    local hasLibc = std.member(['rust-std-1.95.0.tar', 'rust-std-wasip2-1.95.0.tar'], name),
-    prebuilt::
-      if std.endsWith(name, '.wasm') then 'Compiled by the Assize project with the official rustc; `assize bootstrap rust` repeats that'
-      else if std.endsWith(name, '-src-1.95.0.tar') then null
-      else 'Compiled by the Rust project',
-    billOfMaterials:: {
-      isComplete: true,
-      components: [
-        if std.startsWith(name, 'rustc') then { purl: 'pkg:generic/rustc@1.95.0', license: license }
-        else { name: 'rust-std', purl: 'pkg:github/rust-lang/rust@1.95.0', license: license, bundled: if hasLibc then [libc] else [] },
-      ],
-    },
-  };
-  local library = tools.unpack({ name: 'rust-std-source', archive: pinned('rust-std-src-1.95.0.tar') });
+  local version = '1.100.1';
+  local pinned(stem, extension='tar') =
+    local name = '%s-%s.%s' % [stem, version, extension];
+    assize.fetch({ name: name } + (import 'files.json')[name]) {
+      local license = 'MIT OR Apache-2.0',
+      local libc = { purl: 'pkg:generic/wasi-libc', license: 'MIT AND BSD-2-Clause AND CC0-1.0' },
+      local hasLibc = std.member(['rust-std', 'rust-std-wasip2'], stem),
+      prebuilt::
+        if extension == 'wasm' then 'Compiled by the Assize project with the official rustc; `assize bootstrap rust` repeats that'
+        else if std.endsWith(stem, '-src') then null
+        else 'Compiled by the Rust project',
+      billOfMaterials:: {
+        isComplete: true,
+        components: [
+          if std.startsWith(stem, 'rustc') then { purl: 'pkg:generic/rustc@' + version, license: license }
+          else { name: 'rust-std', purl: 'pkg:github/rust-lang/rust@' + version, license: license, bundled: if hasLibc then [libc] else [] },
+        ],
+      },
+    };
+  local official(name) = tools.unpack({ name: name, archive: pinned(name) });
   local files(args) = { run: '/in/files', args: ['files'] + args };
+
+  // These settings change nothing here, but every user would get warnings about them.
+  local ignored = ['cargo-features = ["profile-rustflags"]', 'codegen-units = 10000', 'rustflags = ["-Cpanic=abort"]'];
+  local library = assize.derivation({
+    name: 'rust-std-source',
+    inputs: { files: tools.files, src: tools.unpack({ name: 'rust-std-upstream', archive: pinned('rust-std-src') }) },
+    steps: [
+      files(['copy', '/in/src/.', '/out']),
+      files(['substitute', '--in', '/out/Cargo.toml', '--out', '/out/Cargo.toml'] + std.flatMap(function(line) ['--replace', line, ''], ignored)),
+    ],
+  });
+
   local libraries = 'lib/rustlib/wasm32-wasip1/lib';
 
   local compiler = tools.tree({
     name: 'rustc-source',
-    src: tools.unpack({ name: 'rustc-upstream', archive: pinned('rustc-src-1.95.0.tar') }),
+    src: tools.unpack({ name: 'rustc-upstream', archive: pinned('rustc-src') }),
     patches: [assize.source('compiler/upstream.patch')],
     add: { '.': assize.source('compiler') },
   });
@@ -35,22 +50,14 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
     cc:: cc { largeBuffers:: false },
     commonObjects::
       super.commonObjects + if super.commonObjects == [] then [] else [(import '../system/system.libsonnet').rust(rust)],
-    rustc:: pinned('rustc-1.95.0.wasm'),
-    std:: tools.unpack({ name: 'rust-std', archive: pinned('rust-std-1.95.0.tar') }),
-    stdWasip2:: tools.unpack({ name: 'rust-std-wasip2', archive: pinned('rust-std-wasip2-1.95.0.tar') }),
-    // The standard library of each target.
-    libraries:: {
-      'wasm32-wasip1': rust.std,
-      'wasm32-wasip2': rust.stdWasip2,
-      'wasm32-unknown-unknown': tools.unpack({ name: 'rust-std-unknown', archive: pinned('rust-std-unknown-1.95.0.tar') }),
-      'wasm32v1-none': tools.unpack({ name: 'rust-std-v1', archive: pinned('rust-std-v1-1.95.0.tar') }),
-    },
-    nativeLibraries:: std.mapWithKey(function(_, machine) tools.unpack({
-      name: 'rust-std-' + machine.processor,
-      archive: pinned('%s-1.95.0.tar' % self.name),
-    }), import '../linux/targets.libsonnet'),
+    rustc:: pinned('rustc', 'wasm'),
+    std:: official('rust-std'),
+    stdWasip2:: official('rust-std-wasip2'),
+    // The standard library of each target. bitcode.libsonnet adds one.
+    libraries:: { 'wasm32-wasip1': rust.std, 'wasm32-wasip2': rust.stdWasip2, 'wasm32-unknown-unknown': official('rust-std-unknown') },
+    nativeLibraries:: std.mapWithKey(function(_, machine) official('rust-std-' + machine.processor), import '../linux/targets.libsonnet'),
     targets+:: { 'wasm32-wasip2': wasip2.rust(rust.stdWasip2), 'wasm32-unknown-unknown': {}, 'wasm32v1-none': {} },
-    version:: '1.95.0',
+    version:: version,
 
     // runtime/programs.rs runs clang with these headers.
     scriptInputs:: { sysroot: assize.asTool(rust.cc.sysroot) },
@@ -95,17 +102,25 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
       rustflags+:: ['--extern=std=/in/commands/libwith_commands.rmeta', '-Ldependency=/in/commands'],
     },
 
-    // The standard library, compiled by `rustc`. Its build scripts and the C library come from `std`.
-    stdFromSource::
-      local top = rust { rules:: 1, rustflags:: ['--sysroot=/build', '-Zforce-unstable-if-unmarked'] }.workspace({
+    librarySource:: library,
+    // Returns the units of the standard library for a target. `changes` applies to their compiler, but not to that of
+    // their build scripts.
+    libraryUnits(target, changes={})::
+      local compiler = rust { rustflags:: ['--sysroot=/build', '-Zforce-unstable-if-unmarked', '--cap-lints=allow'] };
+      local top = compiler { compilerFor(plan, args):: compiler + changes }.units({
         src: library,
-        packages: ['sysroot'],
-        features: ['backtrace'],
+        target: target,
+        packages: [if target == 'wasm32v1-none' then 'alloc' else 'sysroot'],
         env: { RUSTC_BOOTSTRAP: '1' },
         // These crates include files from other directories.
         overrides: { [name]: { files: ['**'] } for name in ['alloc', 'compiler_builtins', 'core', 'std', 'std_detect'] },
-      }).lib.sysroot;
-      local crates = { [it.name]: it for it in top.dependencies };
+      })[0];
+      [{ id: top.id, build: top.builds.whole }] +
+      std.mapWithIndex(function(n, build) { id: top.plan.units[top.needs[n]].id, build: build }, top.dependencies),
+
+    // The standard library, compiled by `rustc`. Its build scripts and the C library come from `std`.
+    stdFromSource::
+      local crates = { [unit.id]: unit.build for unit in rust.libraryUnits('wasm32-wasip1') };
       assize.derivation({
         name: 'rust-std',
         inputs: crates { files: tools.files, official: rust.std },

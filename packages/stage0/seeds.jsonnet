@@ -1,4 +1,4 @@
-// The seeds, built from their sources. See REBUILD.md.
+// The seeds, built from their sources. The script `rebuild` evaluates this file inside an earlier package set.
 local assize = import 'assize.libsonnet';
 local small = { flags: ['-Clink-arg=--compress-relocations', '-Clink-arg=-zstack-size=1048576'] };
 local seeds(names) = (import '../build.jsonnet').rust { cc+:: { commonObjects:: [] } }.workspace({

@@ -7,9 +7,9 @@ local assize = import 'assize.libsonnet';
   // One more object for Rust. The symbols are those of the pinned standard library.
   rust(rust)::
     local symbols = {
-      COPY: '_RNvNtNtCset5xJoy1xWQ_3std3sys2fs4copy',
-      PROCESS_ID: '_RNvNtCset5xJoy1xWQ_3std7process2id',
-      TEMP_DIR: '_RNvNtCset5xJoy1xWQ_3std3env8temp_dir',
+      COPY: '_RNvNtNtCslH0VHImoouq_3std3sys2fs4copy',
+      PROCESS_ID: '_RNvNtCslH0VHImoouq_3std7process2id',
+      TEMP_DIR: '_RNvNtCslH0VHImoouq_3std3env8temp_dir',
     };
     assize.derivation({
       name: 'system-rust',

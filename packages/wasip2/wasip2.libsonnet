@@ -71,9 +71,9 @@ function(assize, packages)
 
       // The symbols of the system layer depend on the standard library.
       local symbols = {
-        COPY: '_RNvNtNtCshXfaRvt2tfW_3std3sys2fs4copy',
-        PROCESS_ID: '_RNvNtCshXfaRvt2tfW_3std7process2id',
-        TEMP_DIR: '_RNvNtCshXfaRvt2tfW_3std3env8temp_dir',
+        COPY: '_RNvNtNtCs1UwVrMjOkE_3std3sys2fs4copy',
+        PROCESS_ID: '_RNvNtCs1UwVrMjOkE_3std7process2id',
+        TEMP_DIR: '_RNvNtCs1UwVrMjOkE_3std3env8temp_dir',
       },
       local system = assize.derivation({
         name: 'system-rust',
@@ -95,13 +95,13 @@ function(assize, packages)
         adapter: packages.sources.describe(tools.unpack({
           name: 'wasi-adapter',
           archive: assize.fetch({
-            crate: 'wasi-preview1-component-adapter-provider@40.0.1',
-            hash: 'sha256:eb5f1e453418481d19765654239c515f9c6095957d5d7cc0c774f5f33947ab1c',
+            crate: 'wasi-preview1-component-adapter-provider@46.0.1',
+            hash: 'sha256:1b6c48003fe59c201c97a7786ff55feabe6b6f83b598aa9ff5bcc4f94d940bf3',
           }),
           strip: 2,
           only: [adapter.file],
         }), { license: 'Apache-2.0 WITH LLVM-exception' }),
-        component: encoder('package assize:empty; world empty {}', 52573),
+        component: encoder('package assize:empty; world empty {}', 52675),
       },
       steps: encode(path),
     },

@@ -3,7 +3,7 @@
 
 usage: rustc_tests.py TESTS [PREFIX...]
 
-TESTS is the directory `tests` in the sources of rustc 1.95.0. A PREFIX, such as `ui/simd`, selects tests. `assize` must
+TESTS is the directory `tests` in the sources of rustc 1.100.1. A PREFIX, such as `ui/simd`, selects tests. `assize` must
 be on the PATH, with the Rust compiler in its store, and so must `FileCheck-22`. Fails unless the failing tests are
 exactly those in rustc_tests.txt.
 """

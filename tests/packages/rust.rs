@@ -109,7 +109,7 @@ fn workspace_with_macros_and_scripts_is_reproducible() {
     let output = copy_workspace(&sandbox).ok(["run", "app", "--", "--size", "3"]);
     assert_eq!(output, "{\"size\":3}\nno size 3 4 patched\nrc.1\n");
     // Every machine must get this hash.
-    assert_eq!(sandbox.build("app"), "nar:sp2qz2otdulrf63invqhtp2tpx3gmgn2unyvvn6xbarl2ddiymga");
+    assert_eq!(sandbox.build("app"), "nar:yk2xjxr54bovqqmumn4oujd3zirgu7l7rklhsdr62jwmj7v3tuka");
     sandbox.ok(["build", "--rebuild", "app", "lib.shout"]);
     assert!(
         sandbox
@@ -340,8 +340,11 @@ mod large {
     #[ignore = "run `.ci/prove rust/seeds`"]
     fn committed_seeds_equal_rebuilt_seeds() {
         let stage0 = repository().join("packages/stage0");
-        sandbox()
-            .script(&format!("{stage0:?}/rebuild seeds && diff -r {stage0:?}/seeds seeds >&2"));
+        let sandbox = sandbox();
+        let compiler = "nar:5fjrygspvhmrdvcpxz3jdrh44ndaewy6ubqpgbp3e7qjmfo5vs2q";
+        sandbox.script(&format!("assize nar ls {compiler} || assize bootstrap {compiler}"));
+
+        sandbox.script(&format!("{stage0:?}/rebuild seeds && diff -r {stage0:?}/seeds seeds >&2"));
     }
 
     #[test]

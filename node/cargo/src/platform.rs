@@ -125,6 +125,13 @@ impl Destination {
                 conditions.retain(|condition| !condition.starts_with("panic="));
                 conditions.push(format!("panic={strategy:?}"));
             }
+            // On all these platforms, each atomic type is aligned like its integer.
+            let widths =
+                conditions.iter().filter_map(|text| text.strip_prefix("target_has_atomic="));
+            let aligned: Vec<_> = widths
+                .map(|width| format!("target_has_atomic_primitive_alignment={width}"))
+                .collect();
+            conditions.extend(aligned);
             tested.retain(|feature| Table::new(platform).is_condition(feature));
         }
         conditions.extend(tested.iter().map(|feature| format!("target_feature={feature:?}")));

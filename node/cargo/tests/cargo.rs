@@ -161,9 +161,7 @@ fn try_program(target: Option<&str>, config: &str, rules: u32) -> Result<Planned
 }
 
 fn assert_conditions_of_rustc(target: &str, flag: &str) {
-    // Plans are for the rustc of the package set, and each version has other conditions.
-    let mut rustc = Command::new("rustup");
-    rustc.args(["run", "1.95.0", "rustc"]);
+    let mut rustc = Command::new("rustc");
     rustc.args(["-O", "--print=cfg", "--target", target, flag]).env_remove("RUSTC_BOOTSTRAP");
     let output = rustc.output().unwrap();
     assert!(output.status.success(), "{target} {flag}");
@@ -182,6 +180,7 @@ fn assert_conditions_of_rustc(target: &str, flag: &str) {
     assert_eq!(found, expected.collect(), "{target} {flag}");
 }
 
+// Each version of rustc has other conditions, and a newcomer may have a later one than the package set.
 #[test]
 #[ignore = "run `.ci/test tests/peers`"]
 fn build_script_sees_the_conditions_of_rustc() {

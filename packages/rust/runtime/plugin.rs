@@ -1,22 +1,21 @@
 //! Turns a crate of procedural macros into a plugin. `../compiler/src/macros.rs` is the other side.
-#![feature(proc_macro_diagnostic, proc_macro_internals)]
-#![allow(internal_features)]
+#![feature(proc_macro_diagnostic)]
 
 extern crate proc_macro;
 
 #[path = "/in/bridge"]
 mod bridge;
 
-use std::{ffi::c_void, mem::transmute, panic, process, ptr};
+use std::{ffi::c_void, panic, process, ptr};
 
 use bridge::{Buffer, Client, Closure, Config};
-use proc_macro::{Span, bridge::client::ProcMacro};
+use proc_macro::Span;
 
 /// The number of the instance that has loaded this plugin.
 const COMPILER: u32 = 0;
 
 unsafe extern "Rust" {
-    safe static PROC_MACROS: &'static [ProcMacro];
+    safe static PROC_MACROS: &'static [Client];
 }
 
 /// Runs when the plugin is loaded. Panics cannot unwind, so they must be reported at once.
@@ -30,39 +29,19 @@ extern "C" fn main() -> i32 {
     0
 }
 
-/// Handles a request that ends with the position of a macro. An empty request lists all macros.
+/// Handles a request that ends with the position of a macro. An empty request counts the macros.
 #[unsafe(no_mangle)]
 extern "C" fn _call(request: u64) -> u64 {
     bridge::respond(COMPILER, request, |request| match request.split_last_chunk() {
         Some((input, position)) => expand(PROC_MACROS[usize::from_le_bytes(*position)], input),
-        None => PROC_MACROS.iter().map(describe).collect::<String>().into(),
+        None => PROC_MACROS.len().to_le_bytes().into(),
     })
 }
 
-fn describe(declared: &ProcMacro) -> String {
-    let words = match *declared {
-        ProcMacro::CustomDerive { trait_name, attributes, .. } => {
-            [&["derive", trait_name], attributes].concat()
-        }
-        ProcMacro::Attr { name, .. } => vec!["attribute", name],
-        ProcMacro::Bang { name, .. } => vec!["function", name],
-    };
-    words.join(" ") + "\n"
-}
-
-fn expand(declared: ProcMacro, input: &[u8]) -> Vec<u8> {
+fn expand(client: Client, input: &[u8]) -> Vec<u8> {
     extern "C" fn call(_: *mut c_void, request: Buffer) -> Buffer {
         bridge::call(COMPILER, request.into()).into()
     }
-    // SAFETY: `Client` has the layout of all clients.
-    let client: Client = unsafe {
-        match declared {
-            ProcMacro::CustomDerive { client, .. } | ProcMacro::Bang { client, .. } => {
-                transmute(client)
-            }
-            ProcMacro::Attr { client, .. } => transmute(client),
-        }
-    };
     let dispatch = Closure { call, env: ptr::null_mut() };
     (client.run)(Config { input: input.to_vec().into(), dispatch, shows_panics: true }).into()
 }

@@ -79,7 +79,9 @@ class Project(unittest.TestCase):
         return self.shell("assize add packages builtin && assize build -o pkg", code)
 
     def assert_like_cargo(self, name, target):
-        self.shell(f"cargo rustc --locked --lib --crate-type=cdylib --release --target {target}")
+        # Not every mirror of rustup has the library for this target.
+        cargo = "RUSTC_BOOTSTRAP=1 cargo -Zbuild-std=core" if target == "wasm32v1-none" else "cargo"
+        self.shell(f"{cargo} rustc --locked --lib --crate-type=cdylib --release --target {target}")
         theirs = (KEPT / "modules" / target / "release" / f"{name}.wasm").read_bytes()
         self.assertEqual(differences(self.read(f"pkg/{name}.wasm"), theirs), [])
 
@@ -142,14 +144,13 @@ class Cargo(Project):
         self.build("rust.modules", "")
         self.assert_like_cargo("mixed", UNKNOWN)
 
-    def test_equal_pieces_of_a_section_stay_and_libc_needs_std(self):
+    def test_equal_pieces_of_a_section_stay_in_a_module_without_std(self):
         self.shell("printf '[profile.release]\\nlto = true' >>Cargo.toml")
         self.write("src/lib.rs", """#![no_std]
             #[panic_handler] fn stop(_: &core::panic::PanicInfo) -> ! { loop {} }
             #[link_section = "twice"] pub static A: [u8; 2] = *b"ab";
             #[link_section = "twice"] pub static B: [u8; 2] = *b"ab";
-            extern "C" { fn rand() -> i32; }
-            #[no_mangle] pub unsafe fn roll() -> i32 { rand() }""")
+            #[no_mangle] pub fn roll() -> i32 { 4 }""")
         self.build("rust.modules", "target: 'wasm32-wasip1'")
         self.assert_like_cargo("mixed", "wasm32-wasip1")
 
@@ -225,19 +226,19 @@ class Release(Project):
         self.env |= {"ASSIZE_HOME": self.top / "home", "ASSIZE_RELEASE_URL": address}
 
     def test_first_package_builds_no_tool(self):
-        self.serve((KEPT, r"std-(unknown-)?\d|wasm$"), (KEPT / "prepared", "opt|131|unknown-generic"))
+        self.serve((KEPT, r"std-(src-|unknown-)?\d|wasm$"), (KEPT / "prepared", "opt|131|unknown-generic"))
         self.copy("app")
         said = self.shell("assize init && assize build -o pkg 2>&1")
-        self.assertNotRegex(said, "built (wasm-opt-unity|wasm-bindgen-cli-support-[0-9.]+ |rust-bitcode)")
+        self.assertNotRegex(said, "built (wasm-opt-unity|wasm-bindgen-cli-support-[0-9.]+ |core-)")
         self.assertIn("reproduced from source by self", self.shell("assize verify pkg ."))
 
     def test_missing_tool_is_built_after_its_cost_is_told(self):
-        self.serve((KEPT, r"std-(unknown-)?\d|wasm$"))
+        self.serve((KEPT, r"std-(src-|unknown-)?\d|wasm$"))
         self.copy("mixed")
         self.shell("printf '[profile.release]\\nlto = true' >>Cargo.toml; assize init")
         cost = "this version of Assize has no download of `rust-std-.*generic-strip.a`; building takes about"
         self.assertRegex(self.shell("ASSIZE_RELEASE_URL= assize build --dry-run 2>&1"), cost)
-        self.assertRegex(self.shell("assize build -o pkg 2>&1"), f"(?s){cost}.*built rust-bitcode")
+        self.assertRegex(self.shell("assize build -o pkg 2>&1"), f"(?s){cost}.*built core-")
         self.assertEqual(self.call("mixed", "it['the answer'](4)"), "42\n")
 
 

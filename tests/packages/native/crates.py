@@ -84,7 +84,7 @@ class OwnCrates(WithPeople):
         self.publish("posix", {"src/main.rs": "fn main() { std::os::unix::process::parent_id(); }"})
         self.assertIn(f"assize build crate:posix{NATIVE}", self.alice.shell("assize install crate:posix --yes", 100))
 
-        self.publish("modern", {"src/main.rs": "fn main() { let _: Option<!> = None; }"})
+        self.publish("modern", {"src/main.rs": "fn main() { std::intrinsics::abort() }"})
         said = self.alice.shell("assize build crate:modern", 100)
         self.assertIn("name an older version", said)
         self.assertNotIn(NATIVE, said)

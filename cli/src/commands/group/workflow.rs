@@ -23,7 +23,7 @@ const COMPILERS: &str = r#"
         run: |
           assize build --builtin --no-substitute go.toolchain || packages/go/rebuild ~/go-wasm || failed=1
           assize build --builtin --no-substitute rust.rustc rust.libraries ||
-            { rustup default 1.95.0 && packages/rust/rebuild ~/rustc-wasm; } || failed=1
+            { rustup default 1.100.1 && packages/rust/rebuild ~/rustc-wasm; } || failed=1
           rm -rf ~/rustc-wasm
           exit "${failed-0}""#;
 

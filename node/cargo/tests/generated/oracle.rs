@@ -165,7 +165,7 @@ impl Oracle {
 
         let mut request = options.clone();
         for (key, value) in
-            [("target", json!(TARGET)), ("rules", json!(4)), ("version", json!("1.95.0"))]
+            [("target", json!(TARGET)), ("rules", json!(4)), ("version", json!("1.100.1"))]
         {
             request[key] = value;
         }

@@ -11,22 +11,18 @@ use std::{
 
 use rustc_codegen_llvm::LlvmCodegenBackend;
 use rustc_codegen_ssa::{
-    CodegenResults, CrateInfo, TargetConfig, base,
+    CompiledModules, CrateInfo, TargetConfig, base,
     traits::{CodegenBackend, ExtraBackendMethods as _},
 };
-use rustc_data_structures::fx::FxIndexMap;
 use rustc_hir::def_id::LOCAL_CRATE;
 use rustc_metadata::EncodedMetadata;
-use rustc_middle::{
-    dep_graph::{WorkProduct, WorkProductId},
-    ty::TyCtxt,
-    util::Providers,
-};
+use rustc_middle::{dep_graph::WorkProductMap, ty::TyCtxt};
 use rustc_session::{
-    Session,
-    config::{CrateType, OutputFilenames, OutputType, PrintRequest},
+    CodegenBackendInit, EarlySession, IncrCompSession, Session,
+    config::{OutputFilenames, OutputType, PrintRequest},
+    generate_proc_macro_decls_symbol,
 };
-use rustc_span::Symbol;
+use rustc_structures::CrateType;
 
 use crate::link;
 
@@ -39,59 +35,64 @@ impl CodegenBackend for Backend {
         LLVM.name()
     }
 
-    fn init(&self, sess: &Session) {
-        LLVM.init(sess);
+    fn init(&mut self, sess: &EarlySession) -> CodegenBackendInit {
+        let mut llvm = LLVM;
+        CodegenBackendInit { thin_lto_supported: false, ..llvm.init(sess) }
     }
 
     fn print(&self, request: &PrintRequest, out: &mut String, sess: &Session) {
         LLVM.print(request, out, sess);
     }
 
-    fn target_config(&self, sess: &Session) -> TargetConfig {
+    fn target_config(&self, sess: &EarlySession) -> TargetConfig {
         LLVM.target_config(sess)
     }
 
-    fn provide(&self, providers: &mut Providers) {
-        LLVM.provide(providers);
-    }
-
-    fn replaced_intrinsics(&self) -> Vec<Symbol> {
-        LLVM.replaced_intrinsics()
-    }
-
-    fn thin_lto_supported(&self) -> bool {
-        false
+    fn target_cpu(&self, sess: &Session) -> String {
+        LLVM.target_cpu(sess)
     }
 
     fn codegen_crate(&self, tcx: TyCtxt<'_>) -> Box<dyn Any> {
         for unit in tcx.collect_and_partition_mono_items(()).codegen_units {
-            LLVM.compile_codegen_unit(tcx, unit.name());
+            // Without this, inline assembly would carry positions that only this process knows.
+            let is_compiled_later = true;
+            LLVM.compile_codegen_unit(tcx, unit.name(), is_compiled_later);
         }
         if let Some(kind) = base::allocator_kind_for_codegen(tcx) {
             LLVM.codegen_allocator(tcx, "allocator", &base::allocator_shim_contents(tcx, kind));
         }
-        let macros = tcx.sess.generate_proc_macro_decls_symbol(tcx.stable_crate_id(LOCAL_CRATE));
+        let macros = generate_proc_macro_decls_symbol(tcx.stable_crate_id(LOCAL_CRATE));
         llvm_text::add_alias("PROC_MACROS", &macros);
         tcx.dcx().abort_if_errors();
 
-        let crate_info = CrateInfo::new(tcx, "generic".into());
+        let crate_info = CrateInfo::new(tcx, self.target_cpu(tcx.sess));
         let path = tcx.output_filenames(()).path(OutputType::LlvmAssembly);
         if let Err(error) = write(tcx, &crate_info, path.as_path()) {
             tcx.dcx().fatal(format!("cannot write `{}`: {error}", path.as_path().display()));
         }
-        Box::new(CodegenResults { modules: Vec::new(), allocator_module: None, crate_info })
+        Box::new(CompiledModules { modules: Vec::new(), allocator_module: None })
     }
 
     fn join_codegen(
         &self,
         _: Box<dyn Any>,
         _: &Session,
+        _: Option<&IncrCompSession>,
         _: &OutputFilenames,
-    ) -> (CodegenResults, FxIndexMap<WorkProductId, WorkProduct>) {
+        _: &CrateInfo,
+    ) -> (CompiledModules, WorkProductMap) {
         unreachable!("`codegen_crate` returns finished results")
     }
 
-    fn link(&self, _: &Session, _: CodegenResults, _: EncodedMetadata, _: &OutputFilenames) {}
+    fn link(
+        &self,
+        _: &Session,
+        _: CompiledModules,
+        _: CrateInfo,
+        _: EncodedMetadata,
+        _: &OutputFilenames,
+    ) {
+    }
 }
 
 fn write(tcx: TyCtxt<'_>, info: &CrateInfo, path: &Path) -> io::Result<()> {

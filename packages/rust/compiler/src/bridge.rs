@@ -35,7 +35,6 @@ pub(crate) struct Config {
 #[derive(Clone, Copy)]
 #[repr(C)]
 pub(crate) struct Client {
-    pub(crate) counters: *const c_void,
     pub(crate) run: extern "C" fn(Config) -> Buffer,
 }
 

@@ -8,18 +8,18 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rustc_codegen_ssa::{CrateInfo, NativeLib};
-use rustc_hir::{attrs::NativeLibKind, def_id::LOCAL_CRATE};
-use rustc_metadata::try_find_native_static_library;
+use rustc_codegen_ssa::{CrateInfo, NativeLib, back::link::try_find_native_static_library};
+use rustc_hir::def_id::LOCAL_CRATE;
 use rustc_middle::{
     middle::exported_symbols::SymbolExportLevel,
     ty::{SymbolName, TyCtxt},
 };
 use rustc_session::{
     Session,
-    config::{CrateType, Lto, OutputType},
+    config::{Lto, OutputType},
 };
 use rustc_span::sym;
+use rustc_structures::{CrateType, NativeLibKind};
 
 /// Returns the arguments for a crate that is linked.
 pub(crate) fn arguments(tcx: TyCtxt<'_>, info: &CrateInfo) -> Vec<String> {
@@ -39,10 +39,8 @@ pub(crate) fn arguments(tcx: TyCtxt<'_>, info: &CrateInfo) -> Vec<String> {
         let archive = metadata.with_extension("rlib");
         let object = text(&metadata.with_extension("o"));
         if archive.exists() {
-            // An rlib contains its C libraries, except for libc. Without `std`, a module imports it.
+            // An rlib contains its C libraries, except for libc, which the caller adds.
             arguments.push(text(&archive));
-            let needs_libc = info.native_libraries[number].iter().any(|it| it.name.as_str() == "c");
-            arguments.extend((is_module && needs_libc).then(|| "-lc".into()));
             continue;
         }
         // As in an rlib, an unused object adds no custom sections and no constructors.
@@ -74,7 +72,7 @@ pub(crate) fn arguments(tcx: TyCtxt<'_>, info: &CrateInfo) -> Vec<String> {
                 arguments.push(format!("{for_linker}--no-whole-archive"));
             }
             (_, Some(path)) => arguments.push(text(&path)),
-            // The sysroot may have the library. In a module, its functions would become imports.
+            // The sysroot may have the library.
             _ if (is_module || is_native) && library.cfg.is_none() => {
                 arguments.push(format!("-l{}", library.name));
             }

@@ -5,8 +5,8 @@ use std::{
     mem::transmute,
 };
 
-use rustc_proc_macro::bridge::client::ProcMacro;
-use rustc_session::cstore::CrateSource;
+use rustc_crate_store::CrateSource;
+use rustc_proc_macro::bridge::client::Client as ProcMacro;
 
 use crate::{
     bridge::{self, Buffer, Client, Closure, Config},
@@ -63,29 +63,15 @@ fn load_wasm_macros(source: &CrateSource) -> &'static [ProcMacro] {
     let path = path.as_os_str().as_encoded_bytes();
     // SAFETY: the host only reads the path.
     let plugin = unsafe { plugin_load(path.as_ptr(), path.len()) };
-    let list = String::from_utf8_lossy(&bridge::call(plugin, Vec::new())).into_owned().leak();
-    Vec::leak(
-        (0..).zip(list.lines()).map(|(position, line)| declare(plugin, position, line)).collect(),
-    )
+    let count = bridge::call(plugin, Vec::new()).try_into().expect("the plugin counts its macros");
+    Vec::leak((0..u32::from_le_bytes(count)).map(|position| declare(plugin, position)).collect())
 }
 
-/// Creates a macro from a line with its kind, its name and its helper attributes.
-fn declare(plugin: u32, position: u32, line: &'static str) -> ProcMacro {
+fn declare(plugin: u32, position: u32) -> ProcMacro {
     let Some(&run) = FUNCTIONS.get(LOADED.with_borrow(Vec::len)) else {
         fail(format!("a crate can use at most {} procedural macros", FUNCTIONS.len()))
     };
     LOADED.with_borrow_mut(|loaded| loaded.push((plugin, position)));
-    let ProcMacro::Bang { client, .. } = ProcMacro::bang("", |input| input) else { unreachable!() };
-    // SAFETY: `Client` has the layout of all clients.
-    unsafe {
-        let client = Client { run, ..transmute(client) };
-        match &*Vec::leak(line.split(' ').collect()) {
-            ["derive", trait_name, attributes @ ..] => {
-                ProcMacro::CustomDerive { trait_name, attributes, client: transmute(client) }
-            }
-            ["attribute", name] => ProcMacro::Attr { name, client: transmute(client) },
-            ["function", name] => ProcMacro::Bang { name, client: transmute(client) },
-            _ => fail(format!("invalid description of a macro: {line:?}")),
-        }
-    }
+    // SAFETY: both types have the same layout.
+    unsafe { transmute(Client { run }) }
 }

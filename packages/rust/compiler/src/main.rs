@@ -20,10 +20,11 @@ struct Callbacks;
 
 impl rustc_driver_impl::Callbacks for Callbacks {
     fn config(&mut self, config: &mut Config) {
-        config.make_codegen_backend = Some(Box::new(|_, _| Box::new(backend::Backend)));
+        config.make_codegen_backend = Some(Box::new(|_| Box::new(backend::Backend)));
         config.opts.cli_forced_codegen_units = Some(1);
         config.opts.trimmed_def_paths = true;
         config.opts.unstable_opts.fewer_names.get_or_insert(true);
+        config.opts.unstable_opts.wasm_proc_macros = true;
     }
 }
 

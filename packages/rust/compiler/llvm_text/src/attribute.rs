@@ -24,7 +24,7 @@ pub(crate) const FUNCTION: usize = u32::MAX as usize;
 
 /// The spelling of each `AttributeKind` of rustc. `-` marks an unused number.
 #[rustfmt::skip]
-const SIMPLE: [&str; 49] = [
+const SIMPLE: [&str; 51] = [
     "alwaysinline", "byval", "cold", "inlinehint", "minsize", "naked", "noalias",
     "captures(address)", "noinline", "nonnull", "noredzone", "noreturn", "nounwind", "optsize",
     "readonly", "signext", "sret", "uwtable", "zeroext", "inreg", "sanitize_thread",
@@ -33,7 +33,7 @@ const SIMPLE: [&str; 49] = [
     "nocf_check", "shadowcallstack", "allocsize", "allocptr", "allocalign", "safestack",
     "fn_ret_thunk_extern", "writable", "dead_on_unwind", "dead_on_return",
     "captures(address, read_provenance)", "captures(none)", "sanitize_realtime",
-    "sanitize_realtime_blocking",
+    "sanitize_realtime_blocking", "convergent", "nofree",
 ];
 
 type Attribute = &'static &'static str;
@@ -93,6 +93,7 @@ api! {
     }
 
     fn LLVMRustCreateByValAttr(_: Unused, ty: Type) -> Attribute { intern(format!("byval({ty})")) }
+    fn LLVMRustCreateByRefAttr(_: Unused, ty: Type) -> Attribute { intern(format!("byref({ty})")) }
     fn LLVMRustCreateStructRetAttr(_: Unused, ty: Type) -> Attribute {
         intern(format!("sret({ty})"))
     }

@@ -295,9 +295,10 @@ api! {
         )
     }
 
-    fn LLVMRustDIBuilderCreateEnumerator(
-        _: &Unit, name: Text, len: usize, words: Array<u64>, bits: u32, is_unsigned: bool,
+    fn LLVMDIBuilderCreateEnumeratorOfArbitraryPrecision(
+        _: &Unit, name: Text, len: usize, bits: u64, words: Array<u64>, is_unsigned: Bool,
     ) -> Metadata {
+        let (bits, is_unsigned) = (bits as u32, is_unsigned.get());
         let value = from_words(&words, bits);
         let value = if is_unsigned { value.to_string() } else { signed(value, bits).to_string() };
         node!("!DIEnumerator", name: quoted(name.get(len)), value, isUnsigned: is_unsigned)

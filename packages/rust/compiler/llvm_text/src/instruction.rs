@@ -180,6 +180,7 @@ api! {
     fn LLVMSetVolatile(value: Value, new: Bool) { set_flags(value, &["volatile"], new.get()) }
     fn LLVMSetWeak(value: Value, new: Bool) { set_flags(value, &["weak"], new.get()) }
     fn LLVMRustSetFastMath(value: Value) { set_flags(value, &["fast"], true) }
+    fn LLVMRustSetNoSignedZeros(value: Value) { set_flags(value, &["nsz"], true) }
     fn LLVMRustSetAllowReassoc(value: Value) { set_flags(value, &["reassoc"], true) }
 
     fn LLVMRustSetAlgebraicMath(value: Value) {

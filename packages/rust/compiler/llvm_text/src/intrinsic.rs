@@ -6,7 +6,7 @@ use crate::{
     attribute,
     builder::Builder,
     constant::integer,
-    ffi::{Array, Text, Unused},
+    ffi::{Array, Bool, Text, Unused},
     global::{self, Class},
     instruction::details,
     types::{Shape, Type},
@@ -33,6 +33,7 @@ fn signature(name: &str, types: &[Type]) -> (Type, Vec<Type>) {
         "memset" => (void, vec![t, byte, u, flag]),
         "masked.store" | "masked.scatter" => (void, vec![t, u, mask]),
         "masked.load" | "masked.gather" => (t, vec![u, mask, t]),
+        "returnaddress" => (Type::pointer(), vec![int]),
         "is.constant" => (flag, vec![t]),
         "wasm.get.exception" => (Type::pointer(), vec![Shape::Token.intern()]),
         "wasm.get.ehselector" => (int, vec![Shape::Token.intern()]),
@@ -59,7 +60,8 @@ fn signature(name: &str, types: &[Type]) -> (Type, Vec<Type>) {
         | "rint"
         | "round" => (t, vec![t]),
         "expect" | "sadd.sat" | "uadd.sat" | "ssub.sat" | "usub.sat" | "pow" | "minnum"
-        | "maxnum" | "minimum" | "maximum" | "copysign" | "clmul" => (t, vec![t, t]),
+        | "maxnum" | "minimum" | "maximum" | "minimumnum" | "maximumnum" | "smin" | "smax"
+        | "umin" | "umax" | "copysign" | "clmul" => (t, vec![t, t]),
         "fshl" | "fshr" | "fma" | "fmuladd" => (t, vec![t, t, t]),
         "vector.reduce.fadd" | "vector.reduce.fmul" => (t.element(0), vec![t.element(0), t]),
         other if other.starts_with("vector.reduce.") => (t.element(0), vec![t]),
@@ -78,6 +80,8 @@ fn suffix(ty: Type) -> String {
 }
 
 fn declare(name: &str, types: &[Type]) -> Value {
+    // rustc names one intrinsic with the suffix of its pointer.
+    let name = name.trim_end_matches(".p0");
     let (result, parameters) = signature(name, types);
     let ty = Shape::Function { result, parameters, is_variadic: false }.intern();
     let name = types.iter().fold(name.to_owned(), |name, ty| name + "." + &suffix(*ty));
@@ -108,6 +112,12 @@ api! {
             names.len()
         })
     }
+
+    // A crate declares the intrinsics of processors. With these answers, rustc believes that
+    // declaration, and clang checks it later.
+    fn LLVMIntrinsicIsOverloaded(_id: usize) -> Bool { true.into() }
+    fn LLVMRustIsTargetIntrinsic(_id: usize) -> bool { false }
+    fn LLVMRustUpgradeIntrinsicFunction(_: Value, _: Unused) -> bool { false }
 
     fn LLVMGetIntrinsicDeclaration(_: Unused, id: usize, types: Array<Type>, len: usize) -> Value {
         NAMES.with_borrow(|names| declare(&names[id - 1], types.get(len)))

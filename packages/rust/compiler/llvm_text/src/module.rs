@@ -52,7 +52,10 @@ api! {
         TRIPLE.set(triple.until_nul().replace("wasm32-wasi", "wasm32-unknown-wasi"))
     }
 
-    fn LLVMAppendModuleInlineAsm(_: Unused, code: Text, len: usize) {
+    // LLVM 22 has no syntax for the features and the processor of such code.
+    fn LLVMRustAppendModuleInlineAsm(
+        _: Unused, code: Text, len: usize, _features: Text, _: usize, _processor: Text, _: usize,
+    ) {
         declare(format!("module asm {}", quoted(code.get(len))))
     }
 }

@@ -4,6 +4,9 @@ use std::{cell::Cell, ffi::CStr};
 
 use crate::ffi::{Bool, Text, Unused};
 
+/// The version of the clang that reads the IR. rustc avoids what that version lacks.
+const VERSION: [u32; 3] = [22, 1, 0];
+
 /// The features of WebAssembly's `generic` processor.
 const GENERIC: &str = "+bulk-memory,+bulk-memory-opt,+call-indirect-overlong,+multivalue,\
     +mutable-globals,+nontrapping-fptoint,+reference-types,+sign-ext";
@@ -62,9 +65,23 @@ impl Architecture {
     }
 }
 
-struct Machine {
+struct Processor {
     /// A list such as `+simd128,-multivalue`. Later entries override earlier ones.
     features: String,
+}
+
+impl Processor {
+    /// Also makes the architecture of `triple` the current one.
+    fn select(triple: &str, name: &str, features: &str) -> Box<Self> {
+        ARCHITECTURE.set(Architecture::from_triple(triple));
+        let defaults = Architecture::current().features(name);
+        Self { features: format!("{defaults},{features}") }.into()
+    }
+
+    /// Returns `true` if an entry such as `+simd128` holds.
+    fn has(&self, entry: &str) -> bool {
+        self.features.rsplit(',').find(|known| known.get(1..) == entry.get(1..)) == Some(entry)
+    }
 }
 
 pub(crate) fn unsupported(feature: &str) -> ! {
@@ -77,40 +94,46 @@ api! {
         triple: Text, cpu: Text, features: Text, _: Unused, _: Unused, _: Unused, _: Unused,
         _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: Unused,
         _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: Unused, _: u64,
-    ) -> Box<Machine> {
-        ARCHITECTURE.set(Architecture::from_triple(triple.until_nul()));
-        let defaults = Architecture::current().features(cpu.until_nul());
-        Machine { features: format!("{defaults},{}", features.until_nul()) }.into()
+    ) -> Box<Processor> {
+        Processor::select(triple.until_nul(), cpu.until_nul(), features.until_nul())
     }
 
-    fn LLVMDisposeTargetMachine(_: Box<Machine>) {}
+    fn LLVMRustCreateMCSubtargetInfo(triple: Text, cpu: Text, features: Text) -> Box<Processor> {
+        Processor::select(triple.until_nul(), cpu.until_nul(), features.until_nul())
+    }
 
-    fn LLVMRustHasFeature(machine: &Machine, name: Text) -> bool {
-        let entry = machine.features.rsplit(',').find(|it| it.get(1..) == Some(name.until_nul()));
-        entry.is_some_and(|entry| entry.starts_with('+'))
+    fn LLVMDisposeTargetMachine(_: Box<Processor>) {}
+    fn LLVMRustDisposeMCSubtargetInfo(_: Box<Processor>) {}
+
+    fn LLVMRustMCSubtargetInfoCheckFeatures(processor: &Processor, list: Text, len: usize) -> bool {
+        list.str(len).split_terminator(',').all(|entry| processor.has(entry))
     }
 
     // `--print target-features` then lists only the features that rustc itself knows.
     fn LLVMRustGetTargetFeaturesCount(_: Unused) -> usize { 0 }
 
-    fn LLVMRustVersionMajor() -> u32 { 22 }
-    fn LLVMRustVersionMinor() -> u32 { 1 }
-    fn LLVMRustVersionPatch() -> u32 { 0 }
+    fn LLVMGetVersion(major: &mut u32, minor: &mut u32, patch: &mut u32) {
+        [*major, *minor, *patch] = VERSION
+    }
+
+    fn LLVMRustVersionMajor() -> u32 { VERSION[0] }
     fn LLVMRustDebugMetadataVersion() -> u32 { 3 }
     fn LLVMRustLLVMHasZlibCompression() -> bool { false }
     fn LLVMRustLLVMHasZstdCompression() -> bool { false }
     fn LLVMIsMultithreaded() -> Bool { true.into() }
+    fn LLVMRustGetLastError() -> Unused { 0 }
     fn LLVMRustInstallErrorHandlers() {}
     fn LLVMRustDisableSystemDialogsOnCrash() {}
     fn LLVMRustSetLLVMOptions(_: Unused, _: Unused) {}
 }
 
-/// Defines functions that report a missing feature. Each `_` is a parameter.
+/// Defines functions that report a missing feature. Each `_` is a parameter of at most 32 bits.
 macro_rules! missing {
     ($($feature:literal: $($name:ident($($parameter:tt)*) $(-> $result:ty)?),*;)*) => { api! { $($(
         fn $name($(_: missing!($parameter)),*) $(-> $result)? { unsupported($feature) }
     )*)* } };
     (_) => { Unused };
+    (u64) => { u64 };
 }
 
 missing! {
@@ -123,9 +146,18 @@ missing! {
         LLVMRustCoverageWriteCovmapVarNameToString(_),
         LLVMRustCoverageWriteFilenamesToBuffer(_ _ _ _ _),
         LLVMRustCoverageWriteFunctionMappingsToBuffer(_ _ _ _ _ _ _ _ _ _ _);
-    "sanitizers": LLVMRustSetNoSanitizeAddress(_), LLVMRustSetNoSanitizeHWAddress(_);
+    "sanitizers":
+        LLVMRustHasFnAttribute(_ _ _) -> bool,
+        LLVMRustSetNoSanitizeAddress(_),
+        LLVMRustSetNoSanitizeHWAddress(_),
+        LLVMRustSpecialCaseListCreate(_ _ _) -> Unused,
+        LLVMRustSpecialCaseListDestroy(_),
+        LLVMRustSpecialCaseListInSectionBlame(_ _ _ _ _ _ _);
+    "`#[unroll]`": LLVMGetMetadata(_ _) -> Unused, LLVMReplaceMDNodeOperandWith(_ _ _);
     "profiles of LLVM": LLVMRustTimeTraceProfilerInitialize();
-    "automatic differentiation": LLVMGetFunctionCallConv(_) -> Unused;
+    "automatic differentiation":
+        LLVMGetFunctionCallConv(_) -> Unused,
+        LLVMRustIsCall(_) -> bool;
     "the lists of LLVM": LLVMRustGetTargetFeature(_ _ _ _), LLVMRustPrintTargetCPUs(_ _);
     "the processor `native`":
         LLVMDisposeMessage(_),
@@ -136,7 +168,13 @@ missing! {
         LLVMDIBuilderCreateTypedef(_ _ _ _ _ _ _ _) -> Unused,
         LLVMGetConstOpcode(_) -> Unused,
         LLVMGetOperand(_ _) -> Unused,
+        LLVMRustBuildVScale(_ _) -> Unused,
+        LLVMRustConstPtrAuth(_ _ u64 _ _) -> Unused,
+        LLVMRustDICreateVectorType(_ u64 _ _ _ _) -> Unused,
+        LLVMRustDIGetOrCreateSubrange(_ _ _ _ _) -> Unused,
+        LLVMRustGetOrInsertGlobalInAddrspace(_ _ _ _ _) -> Unused,
         LLVMRustPositionBuilderPastAllocas(_ _),
+        LLVMRustSetModuleLargeDataThreshold(_ u64),
         LLVMScalableVectorType(_ _) -> Unused,
         LLVMSetDLLStorageClass(_ _),
         LLVMSetExternallyInitialized(_ _);

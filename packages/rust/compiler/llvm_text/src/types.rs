@@ -33,6 +33,7 @@ pub(crate) enum Shape {
     Token,
     Metadata,
     Float { bits: u32 },
+    BFloat,
     Integer { bits: u32 },
     Pointer { space: u32 },
     Function { result: Type, parameters: Vec<Type>, is_variadic: bool },
@@ -60,6 +61,7 @@ impl Shape {
             Self::Label => "label".into(),
             Self::Token => "token".into(),
             Self::Metadata => "metadata".into(),
+            Self::BFloat => "bfloat".into(),
             Self::Float { bits: 16 } => "half".into(),
             Self::Float { bits: 32 } => "float".into(),
             Self::Float { bits: 64 } => "double".into(),
@@ -115,6 +117,11 @@ impl Type {
         }
     }
 
+    fn fields(self) -> &'static [Self] {
+        let Shape::Struct { fields, .. } = self.shape() else { panic!("`{self}` is not a struct") };
+        fields
+    }
+
     pub(crate) fn lanes(self) -> Option<u32> {
         if let Shape::Vector(_, len) = self.shape() { Some(*len) } else { None }
     }
@@ -164,6 +171,7 @@ api! {
     fn LLVMInt64TypeInContext(_: Unused) -> Type { Type::integer(64) }
     fn LLVMIntTypeInContext(_: Unused, bits: u32) -> Type { Type::integer(bits) }
     fn LLVMHalfTypeInContext(_: Unused) -> Type { Shape::Float { bits: 16 }.intern() }
+    fn LLVMBFloatTypeInContext(_: Unused) -> Type { Shape::BFloat.intern() }
     fn LLVMFloatTypeInContext(_: Unused) -> Type { Shape::Float { bits: 32 }.intern() }
     fn LLVMDoubleTypeInContext(_: Unused) -> Type { Shape::Float { bits: 64 }.intern() }
     fn LLVMFP128TypeInContext(_: Unused) -> Type { Shape::Float { bits: 128 }.intern() }
@@ -200,6 +208,9 @@ api! {
     fn LLVMGetVectorSize(ty: Type) -> u32 { ty.lanes().expect("the type is a vector") }
     fn LLVMGetIntTypeWidth(ty: Type) -> u32 { ty.bits() }
     fn LLVMGetReturnType(ty: Type) -> Type { ty.signature().0 }
+    fn LLVMIsFunctionVarArg(ty: Type) -> Bool { ty.signature().2.into() }
+    fn LLVMCountStructElementTypes(ty: Type) -> usize { ty.fields().len() }
+    fn LLVMGetStructElementTypes(ty: Type, to: Array<Type>) { to.fill(ty.fields()) }
     fn LLVMCountParamTypes(ty: Type) -> usize { ty.signature().1.len() }
     fn LLVMGetParamTypes(ty: Type, to: Array<Type>) { to.fill(ty.signature().1) }
     fn LLVMRustWriteTypeToString(ty: Type, to: RustString) { to.write(&ty.0.text) }
@@ -220,6 +231,7 @@ api! {
             Shape::Vector(..) => 13,
             Shape::Metadata => 14,
             Shape::Token => 16,
+            Shape::BFloat => 18,
         }
     }
 }

@@ -17,6 +17,7 @@ mod imports {
         fn report(number: u64);
     }
 
+    #[link(wasm_import_module = "env")]
     extern "C" {
         fn undefined() -> u64;
     }
