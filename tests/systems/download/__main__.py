@@ -215,25 +215,85 @@ class Compilers(WithAssize):
         forge(good)
         self.assertIn(nar, self.shell(self.assize, "build"))
 
-    def test_next_release_keeps_the_compilers_of_earlier_sets(self):
-        nar = self.pin("cc.wasm")
-        self.publish(self.top)
-        (self.top / "set/c").mkdir(parents=True)
-        shutil.copy(self.top / "files.json", self.top / "set/c")
-        self.shell("sh", "-c", f"'{self.assize}' nar dump set | zstd >set.nar.zst")
-        script = [ROOT / "cli/dist/earlier-compilers", "next", "set.nar.zst"]
-        self.assertIn("no recipe makes", self.shell(*script, code=4, ASSIZE=self.assize, ASSIZE_RELEASE_URL=""))
-        self.shell(*script, ASSIZE=self.assize)
-        shutil.rmtree(self.files)
-        (self.top / "next").rename(self.files)
-        self.finish()
-        self.assertIn(nar, self.shell(self.assize, "build", ASSIZE_HOME=self.top / "empty"))
-
     def test_server_learns_no_other_hash(self):
         self.finish()
         self.pin("private.wasm")
         self.assertIn("neither the store", self.shell(self.assize, "build", code=1))
         self.assertEqual(self.requests, ["/v/SHA256SUMS"])
+
+
+class Jobs(WithAssize):
+    """Runs the jobs of the release's workflow in a checkout whose sets pin small files."""
+
+    def setUp(self):
+        super().setUp()
+        self.checkout, self.next = self.top / "checkout", self.top / "next"
+        shutil.copytree(ROOT / "cli/dist", self.checkout / "cli/dist")
+        shutil.copy(ROOT / "Cargo.toml", self.checkout)
+        self.env |= {"ADDRESS": self.address, "PREVIOUS_ADDRESS": self.address, "ASSIZE": self.assize}
+
+    def job(self, *arguments, **options):
+        return self.shell(self.checkout / "cli/dist/job", self.next, *arguments, **options)
+
+    def publish_earlier_set(self):
+        """The current set shares one file with the earlier one. Returns the hash of the other."""
+        self.pin("kept.wasm")
+        self.publish(self.top)
+        (self.checkout / "packages/go").mkdir(parents=True)
+        kept = Path(shutil.copy(self.top / "files.json", self.checkout / "packages/go"))
+
+        nar = self.pin("old.wasm")
+        self.publish(self.top)
+        rows = json.loads(kept.read_text()) | json.loads((self.top / "files.json").read_text())
+        (self.top / "set/go").mkdir(parents=True)
+        (self.top / "set/go/files.json").write_text(json.dumps(rows))
+        (self.checkout / "cli/sets").mkdir()
+        self.shell("sh", "-c", f"'{self.assize}' nar dump set | zstd >checkout/cli/sets/set.nar.zst")
+        return nar
+
+    def names(self):
+        return sorted(file.name.split(".")[0] for file in self.next.glob("*.gz"))
+
+    def test_unchanged_and_earlier_compilers_come_from_the_previous_release(self):
+        nar = self.publish_earlier_set()
+        self.job("compilers", "earlier")
+        self.assertEqual(self.names(), ["old"])
+        self.job("compilers", "go")
+        self.assertEqual(self.names(), ["kept", "old"])
+
+        self.job("finish")
+        shutil.rmtree(self.files)
+        self.next.rename(self.files)
+        self.assertIn(nar, self.shell(self.assize, "build", ASSIZE_HOME=self.top / "empty"))
+
+    def test_first_release_needs_a_recipe_for_each_file(self):
+        self.publish_earlier_set()
+        for part in ["go", "earlier"]:
+            self.assertIn("no recipe makes", self.job("compilers", part, code=4, PREVIOUS_ADDRESS=""))
+        self.assertEqual(self.names(), [])
+
+    def test_upload_makes_the_release_only_if_it_is_missing(self):
+        self.job("finish")
+        # This stands for GitHub, which refuses to make a release twice, or to add files to a missing one.
+        gh = self.top / "tools/gh"
+        gh.parent.mkdir()
+        gh.write_text("""#!/bin/sh
+            release=$HOME/$3
+            case $2 in
+              view) test -d "$release" ;;
+              create) mkdir "$release" ;;
+              upload) shift 5 && cp -t "$release" "$@" ;;
+            esac""")
+        gh.chmod(0o755)
+
+        for _ in range(2):
+            self.job("upload", "v1", PATH=f"{gh.parent}:{self.env['PATH']}")
+            self.assertEqual(sorted(os.listdir(self.home / "v1")), sorted(os.listdir(self.next)))
+
+    def test_unknown_job_is_refused(self):
+        for arguments in [["compilers"], ["compilers", "java"], ["publish"]]:
+            self.assertIn("usage:", self.job(*arguments, code=2))
+        self.assertIn("usage:", self.job("finish", code=2, ADDRESS=""))
 
 
 class Address(WithAssize):
@@ -290,4 +350,4 @@ class Pinned(WithAssize):
             self.assertIn(row["archive"].split("+")[0], said)
 
 
-unittest.main(defaultTest=["Shell", "PowerShell", "Compilers", "Crates"])
+unittest.main(defaultTest=["Shell", "PowerShell", "Compilers", "Jobs", "Crates"])
