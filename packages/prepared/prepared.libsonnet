@@ -31,7 +31,7 @@ function(assize, packages) {
     output: prepared.output(wasmOptName, wasmOpt, [{ name: 'binaryen', version: binaryen.version, license: binaryen.license }]),
   },
 
-  local library(target, processor) = rust.bitcode(target, processor, 'strip') { cpuSeconds: 30 },
+  local library(target, processor) = rust.bitcode(target, processor, 'strip') { cpuSeconds: 90 },
   local bindgen(version) = rust.bindgen(version, (import '../rust/bindgen.json')[version]) { cpuSeconds: 150 },
   tools::
     [{ name: wasmOptName, recipe: wasmOpt, cpuSeconds: 1500 }, library('wasm32-unknown-unknown', 'mvp')] +

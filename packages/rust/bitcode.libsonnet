@@ -3,10 +3,11 @@
 // It is compiled from source, because the bitcode in the official library is for a newer LLVM than that of our clang.
 function(assize, packages) {
   local rust = self,
+  local files = packages.unix.files,
 
   local directory(target) = 'lib/rustlib/%s/lib' % target,
 
-  local units(target, processor, debug) = rust.libraryUnits(target, {
+  local compiled(target, processor, debug) = rust.libraryCrates(target, {
     rustflags+:: ['-Cdebuginfo=%d' % if debug == 'debug' then 1 else 0] + if processor == 'mvp' then ['-Ctarget-cpu=mvp'] else [],
     compile(flags, object, optLevel, before=[])::
       local steps = super.compile(flags, object, optLevel, before);
@@ -19,13 +20,19 @@ function(assize, packages) {
   // Returns the `name` and the `recipe` of an archive with the crates. `debug` is 'debug' or 'strip'.
   bitcode(target, processor, debug):: {
     local file = self.name,
-    local crates = units(target, processor, debug),
-    local members = ['/in/%s/lib%s.%s' % [crate.id, crate.id, extension] for crate in crates for extension in ['o', 'rmeta']],
+    local crates = compiled(target, processor, debug),
     name: 'rust-std-%s-%s-%s-%s.a' % [rust.version, target, processor, debug],
     recipe: assize.derivation({
       name: 'rust-std-bitcode',
-      inputs: { [crate.id]: crate.build for crate in crates } + { clang: rust.toolchain.clang },
-      steps: [{ run: '/in/clang/' + rust.cc.module, args: rust.cc.argv('ar') + ['rcSD', '--format=gnu', '/out/' + file] + members }],
+      inputs: crates { clang: rust.toolchain.clang, files: packages.tools.files },
+      steps: [files(['select', '/in/' + name, '/build/crates', 'lib*']) for name in std.objectFields(crates)] + [
+        files(['list', '/build/crates']) { stdout: '/build/members' },
+        {
+          run: '/in/clang/' + rust.cc.module,
+          args: rust.cc.argv('ar') + ['rcSD', '--format=gnu', '/out/' + file, '@/build/members'],
+          cwd: '/build/crates',
+        },
+      ],
     }),
   },
 
@@ -39,7 +46,7 @@ function(assize, packages) {
       inputs: { unpack: packages.stage0.unpack, crates: packages.prepared.output(archive.name, archive.recipe, [component]) } +
               if std.member(target, 'wasi') then { files: packages.tools.files, official: rust.libraries[target] } else {},
       steps: [{ run: '/in/unpack', args: ['unpack', '/in/crates/' + archive.name, '/out/' + directory(target)] }] +
-             if 'official' in self.inputs then [packages.unix.files(['copy', '/in/official/' + libc, '/out/' + libc])] else [],
+             if 'official' in self.inputs then [files(['copy', '/in/official/' + libc, '/out/' + libc])] else [],
     }),
 
   // This library is small, and contracts optimize it anyway, so one form serves all builds.

@@ -103,9 +103,9 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
     },
 
     librarySource:: library,
-    // Returns the units of the standard library for a target. `changes` applies to their compiler, but not to that of
-    // their build scripts.
-    libraryUnits(target, changes={})::
+    // Returns the builds of the standard library's crates for a target, by their names. `changes` applies to their
+    // compiler, but not to that of their build scripts.
+    libraryCrates(target, changes={})::
       local compiler = rust { rustflags:: ['--sysroot=/build', '-Zforce-unstable-if-unmarked', '--cap-lints=allow'] };
       local top = compiler { compilerFor(plan, args):: compiler + changes }.units({
         src: library,
@@ -115,12 +115,11 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
         // These crates include files from other directories.
         overrides: { [name]: { files: ['**'] } for name in ['alloc', 'compiler_builtins', 'core', 'std', 'std_detect'] },
       })[0];
-      [{ id: top.id, build: top.builds.whole }] +
-      std.mapWithIndex(function(n, build) { id: top.plan.units[top.needs[n]].id, build: build }, top.dependencies),
+      { [build.name]: build for build in [top.builds.whole] + top.dependencies },
 
     // The standard library, compiled by `rustc`. Its build scripts and the C library come from `std`.
     stdFromSource::
-      local crates = { [unit.id]: unit.build for unit in rust.libraryUnits('wasm32-wasip1') };
+      local crates = rust.libraryCrates('wasm32-wasip1');
       assize.derivation({
         name: 'rust-std',
         inputs: crates { files: tools.files, official: rust.std },

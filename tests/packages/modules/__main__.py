@@ -117,7 +117,7 @@ class Cargo(Project):
         self.shell("printf '[profile.release]\\nlto = true' >>Cargo.toml && assize build -o pkg")
         self.assertLess(len(self.read("pkg/mixed.wasm")), len(plain))
         self.assertEqual(hashlib.sha256(self.read("pkg/mixed.wasm")).hexdigest(),
-                         "8de0a41ab054850a6166185cff8796f1daa7c37f5821f5c31e3dab5260c224ea")
+                         "fc3ad5512c80f6eceba21e9adf185b53bf349e29ea357d13de4b40ef5e2915e3")
 
     def test_module_keeps_to_its_instructions_or_fails(self):
         self.build("rust.modules", "instructions: 'mvp'")
