@@ -110,7 +110,9 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
       local top = compiler { compilerFor(plan, args):: compiler + changes }.units({
         src: library,
         target: target,
-        packages: [if target == 'wasm32v1-none' then 'alloc' else 'sysroot'],
+        local hasStd = target != 'wasm32v1-none',
+        packages: [if hasStd then 'sysroot' else 'alloc'],
+        features: if hasStd then ['backtrace'] else [],
         env: { RUSTC_BOOTSTRAP: '1' },
         // These crates include files from other directories.
         overrides: { [name]: { files: ['**'] } for name in ['alloc', 'compiler_builtins', 'core', 'std', 'std_detect'] },
