@@ -67,7 +67,8 @@ class Project(unittest.TestCase):
             self.assertRegex(found, "(?s)^" + re.escape(expected).replace("…", ".*") + "$")
 
     def copy(self, name):
-        shutil.copytree(HERE / "projects" / name, self.project, dirs_exist_ok=True)
+        # With the old times, Cargo would reuse what another test has compiled from an edited copy.
+        shutil.copytree(HERE / "projects" / name, self.project, copy_function=shutil.copy, dirs_exist_ok=True)
 
     def adopt(self, name):
         self.copy(name)
@@ -117,7 +118,7 @@ class Cargo(Project):
         self.shell("printf '[profile.release]\\nlto = true' >>Cargo.toml && assize build -o pkg")
         self.assertLess(len(self.read("pkg/mixed.wasm")), len(plain))
         self.assertEqual(hashlib.sha256(self.read("pkg/mixed.wasm")).hexdigest(),
-                         "fc3ad5512c80f6eceba21e9adf185b53bf349e29ea357d13de4b40ef5e2915e3")
+                         "0254ea6bc87ed1964520e022a742da4b8d709b0356d8cc8390e2b38cbe528b20")
 
     def test_module_keeps_to_its_instructions_or_fails(self):
         self.build("rust.modules", "instructions: 'mvp'")
