@@ -19,8 +19,7 @@ from compare import compare, run
 
 TARGET = "x86_64-unknown-linux-musl"
 
-# Each task runs in the crate's source, and compares the program with another tool or with a known answer. The crates
-# have the newest versions that support rustc 1.95.
+# Each task runs in the crate's source, and compares the program with another tool or with a known answer.
 TASKS = {
     "b3sum@1.8.7": """
         python3 -c 'import sys; sys.stdout.buffer.write(bytes(n % 251 for n in range(102400)))' >$T/vector
