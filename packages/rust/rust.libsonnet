@@ -32,7 +32,6 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
       files(['substitute', '--in', '/out/Cargo.toml', '--out', '/out/Cargo.toml'] + std.flatMap(function(line) ['--replace', line, ''], ignored)),
     ],
   });
-
   local libraries = 'lib/rustlib/wasm32-wasip1/lib';
 
   local compiler = tools.tree({
