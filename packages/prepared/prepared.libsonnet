@@ -12,13 +12,14 @@ function(assize, packages) {
     assize.run({ name: name, tool: packages.tools.files, inputs: { from: input }, args: ['copy', path, '/out/' + name] }),
 
   // Returns the output of `recipe`, which has only the file `name`. That file is downloaded only if this very derivation
-  // has been pinned, so a changed compiler or an overlay still takes effect.
-  output(name, recipe, components)::
+  // has been pinned, so a changed compiler or an overlay still takes effect. If the recipe is costly to evaluate, the pin
+  // names the derivation `key` instead.
+  output(name, recipe, components, key=recipe)::
     local download = assize.fetch({ name: name, archive: pins[name].archive, hash: pins[name].hash }) {
       billOfMaterials:: { isComplete: true, components: components },
       prebuilt:: 'Built by the Assize project; `packages/%s/rebuild` repeats that' % prepared.directory,
     };
-    if name in pins && pins[name].recipe == recipe.drv then copy(name, download, '/in/from') else recipe,
+    if name in pins && pins[name].recipe == key.drv then copy(name, download, '/in/from') else recipe,
 
   // Returns a recipe that takes one program from a package.
   program(name, package, command):: copy(name, package, '/in/from/bin/%s.wasm' % command),
@@ -40,5 +41,5 @@ function(assize, packages) {
 
   recipes:: { [tool.name]: tool.recipe for tool in prepared.tools },
   // The script `rebuild` adds the hashes to these rows.
-  rows:: std.lines(['%s %s %d' % [tool.name, tool.recipe.drv, tool.cpuSeconds] for tool in prepared.tools]),
+  rows:: std.lines(['%s %s %d' % [tool.name, std.get(tool, 'key', tool.recipe).drv, tool.cpuSeconds] for tool in prepared.tools]),
 }

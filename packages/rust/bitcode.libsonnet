@@ -7,7 +7,7 @@ function(assize, packages) {
 
   local directory(target) = 'lib/rustlib/%s/lib' % target,
 
-  local compiled(target, processor, debug) = rust.libraryCrates(target, {
+  local settings(target, processor, debug) = {
     rustflags+:: ['-Cdebuginfo=%d' % if debug == 'debug' then 1 else 0] + if processor == 'mvp' then ['-Ctarget-cpu=mvp'] else [],
     compile(flags, object, optLevel, before=[])::
       local steps = super.compile(flags, object, optLevel, before);
@@ -15,13 +15,22 @@ function(assize, packages) {
       // Calls into this crate appear only after the optimization.
       local isRuntime = std.member(flags, '--crate-name=compiler_builtins');
       [steps[0], steps[1] { args+: ['--target=' + triple, '-mcpu=mvp'] + if isRuntime then [] else ['-flto'] }],
-  }),
+  },
 
-  // Returns the `name` and the `recipe` of an archive with the crates. `debug` is 'debug' or 'strip'.
+  // Returns the `name`, the `recipe` and the `key` of an archive with the crates. `debug` is 'debug' or 'strip'.
   bitcode(target, processor, debug):: {
     local file = self.name,
-    local crates = compiled(target, processor, debug),
+    local crates = rust.libraryCrates(target, settings(target, processor, debug)),
     name: 'rust-std-%s-%s-%s-%s.a' % [rust.version, target, processor, debug],
+    // Planning the recipe needs the library's source, which a user of the pinned archive should not have to download.
+    // This derivation is never built, but changes with the same compilers, sources and flags.
+    key:
+      local compiler = rust { rustflags:: [] } + settings(target, processor, debug);
+      assize.derivation({
+        name: 'rust-std-bitcode-key',
+        inputs: compiler.toolchain { src: rust.librarySource, runtime: rust.runtime },
+        steps: compiler.compile(['--target=' + target] + compiler.rustflags, '/out/crate.o', '3'),
+      }),
     recipe: assize.derivation({
       name: 'rust-std-bitcode',
       inputs: crates { clang: rust.toolchain.clang, files: packages.tools.files },
@@ -43,7 +52,7 @@ function(assize, packages) {
     local libc = directory(target) + '/self-contained';
     assize.derivation({
       name: 'rust-std-bitcode',
-      inputs: { unpack: packages.stage0.unpack, crates: packages.prepared.output(archive.name, archive.recipe, [component]) } +
+      inputs: { unpack: packages.stage0.unpack, crates: packages.prepared.output(archive.name, archive.recipe, [component], archive.key) } +
               if std.member(target, 'wasi') then { files: packages.tools.files, official: rust.libraries[target] } else {},
       steps: [{ run: '/in/unpack', args: ['unpack', '/in/crates/' + archive.name, '/out/' + directory(target)] }] +
              if 'official' in self.inputs then [files(['copy', '/in/official/' + libc, '/out/' + libc])] else [],

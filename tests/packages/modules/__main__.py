@@ -82,7 +82,8 @@ class Project(unittest.TestCase):
     def assert_like_cargo(self, name, target):
         # Not every mirror of rustup has the library for this target.
         cargo = "RUSTC_BOOTSTRAP=1 cargo -Zbuild-std=core" if target == "wasm32v1-none" else "cargo"
-        self.shell(f"{cargo} rustc --locked --lib --crate-type=cdylib --release --target {target}")
+        lenient = "-Clink-arg=--allow-undefined"
+        self.shell(f"{cargo} rustc --locked --lib --crate-type=cdylib --release --target {target} -- {lenient}")
         theirs = (KEPT / "modules" / target / "release" / f"{name}.wasm").read_bytes()
         self.assertEqual(differences(self.read(f"pkg/{name}.wasm"), theirs), [])
 
@@ -227,7 +228,7 @@ class Release(Project):
         self.env |= {"ASSIZE_HOME": self.top / "home", "ASSIZE_RELEASE_URL": address}
 
     def test_first_package_builds_no_tool(self):
-        self.serve((KEPT, r"std-(src-|unknown-)?\d|wasm$"), (KEPT / "prepared", "opt|131|unknown-generic"))
+        self.serve((KEPT, r"std-(unknown-)?\d|wasm$"), (KEPT / "prepared", "opt|131|unknown-generic"))
         self.copy("app")
         said = self.shell("assize init && assize build -o pkg 2>&1")
         self.assertNotRegex(said, "built (wasm-opt-unity|wasm-bindgen-cli-support-[0-9.]+ |core-)")

@@ -17,7 +17,6 @@ mod imports {
         fn report(number: u64);
     }
 
-    #[link(wasm_import_module = "env")]
     extern "C" {
         fn undefined() -> u64;
     }
