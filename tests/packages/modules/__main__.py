@@ -119,7 +119,7 @@ class Cargo(Project):
         self.shell("printf '[profile.release]\\nlto = true' >>Cargo.toml && assize build -o pkg")
         self.assertLess(len(self.read("pkg/mixed.wasm")), len(plain))
         self.assertEqual(hashlib.sha256(self.read("pkg/mixed.wasm")).hexdigest(),
-                         "0254ea6bc87ed1964520e022a742da4b8d709b0356d8cc8390e2b38cbe528b20")
+                         "bcbd3af8367fe2a9a4ef3ac7cfa1e6fea6cca73886bac6516883214e62e7c523")
 
     def test_module_keeps_to_its_instructions_or_fails(self):
         self.build("rust.modules", "instructions: 'mvp'")
