@@ -35,7 +35,7 @@ deliver() { change "$@" --delay 0s; push alice; for who in alice bob; do $who -q
 /// Replaces the compiler with the files in a crate's `bin`.
 const SHIPPING_SET: &str = "local assize = import 'assize.libsonnet';
 local tools = assize.tools(assize.source('files.wasm'), assize.source('unpack.wasm'));
-(import 'plain.jsonnet') + { rust:: { version:: '1.95.0', published(args):: assize.package {
+(import 'plain.jsonnet') + { rust:: { version:: '1.100.1', published(args):: assize.package {
   local archive = assize.fetch({ name: 'crate', crate: '%(name)s@%(version)s' % args, hash: args.hash }),
   name:: args.name,
   version:: args.version,
@@ -87,7 +87,7 @@ fn newest_version_for_our_rust_is_chosen_with_the_registrys_checksum() {
         package= publish tool 1.4.0; yank tool 1.4.0; package= publish tool 2.0.0-rc.1"#);
 
     club.ok("alice group change --add crate:tool crate:terse:x86_64-linux --delay 0s -y")
-        .has("`crate:tool` is version 1.1.0, because the newest, 1.2.0, does not support Rust 1.95.0")
+        .has("`crate:tool` is version 1.1.0, because the newest, 1.2.0, does not support Rust 1.100.1")
         .has("`crate:terse:x86_64-linux` is version 1.1.0, because the newest, 1.3.0,")
         .lacks("crate:tool@1.1.0 is added")
         .has("members with Assize 0.6.0 or earlier cannot build crates");
@@ -113,7 +113,7 @@ fn unfit_crate_gets_advice() {
         ("library", "has no program", "`crate:library-cli`"),
         ("gated", "has no program with its default features", "`rust.program`"),
         ("loose", "has no `Cargo.lock`", "`cargo generate-lockfile`"),
-        ("modern", "needs Rust 1.999, but the compiler is Rust 1.95.0", "an older version"),
+        ("modern", "needs Rust 1.999, but the compiler is Rust 1.100.1", "an older version"),
         ("some-tool@1.0.0", "is yanked", "name another version"),
         ("some-tool@3.0.0", "has no version 3.0.0", "leave out the version"),
         ("some_tool", "has no crate `some_tool`", "write `crate:some-tool`"),
