@@ -34,6 +34,8 @@ def shell(script, side, directory, **variables):
     env = {"LANG": "C.UTF-8", "TZ": "America/New_York", "HOME": directory.with_name("home"), "TMPDIR": temporary}
     # `rustc` would look for its toolchain in the new home.
     env |= {"RUSTUP_HOME": Path.home() / ".rustup"} | {k: v for k, v in os.environ.items() if k.startswith("RUSTUP_")}
+    # Node.js would leave compiled modules in `TMPDIR`, where they look like files of the program.
+    env["NODE_DISABLE_COMPILE_CACHE"] = "1"
     with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
         child = subprocess.Popen(
             ["bash", "-c", f". '{HERE}/helpers.sh'\n{script}"], cwd=directory, env=env | side | variables,
