@@ -260,7 +260,14 @@ fn execute(command: Command, context: &Context) -> Result<ExitCode, CliError> {
     let _node = keeps_node(&command).then(|| context.machine.keep_node());
     let installs = matches!(command, Command::Install(_) | Command::Upgrade(_));
     let imports = matches!(command, Command::Attest(_));
+    let is_node = matches!(command, Command::Node(node::NodeCommand::Run(_)));
     let result = dispatch(command, context);
+
+    // A node keeps the marks up to date while it runs. Afterwards, one of its threads may still own
+    // the store without serving it, so this process would wait for itself.
+    if is_node {
+        return result;
+    }
 
     // Launchers and the shell's hook learn of the command's news only through the marks.
     if installs {

@@ -124,6 +124,18 @@ fn commands_work_during_endless_build() {
 
 #[test]
 #[ignore = "run `.ci/test tests/commands`"]
+fn stopped_node_has_released_its_store() {
+    let machine = machine();
+    let sandbox = &machine.sandbox;
+    for _ in 0..10 {
+        sandbox.ok(["node", "start"]);
+        sandbox.ok(["node", "stop"]);
+        fs::File::open(sandbox.home().join("lock")).unwrap().try_lock().unwrap();
+    }
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/commands`"]
 fn concurrent_builds_execute_and_sign_each_action_once() {
     let machine = machine();
     let builds: Vec<_> = (0..4).map(|_| Background::start(&machine.sandbox, &["build"])).collect();

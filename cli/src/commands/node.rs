@@ -334,6 +334,10 @@ fn stop(context: &Context) -> Result<ExitCode, CliError> {
     // Opening the store names the node's process if that is suspended.
     drop(context.machine.store());
     context.call().block_on(async move { node.stop().await })??;
+
+    // The node's tasks outlive its socket, and a script may copy or delete the store next. Opening
+    // the store waits until they have released it.
+    drop(context.machine.store());
     context.tell("stopped");
     Ok(ExitCode::SUCCESS)
 }

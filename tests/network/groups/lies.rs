@@ -151,6 +151,9 @@ fn running_node_marks_a_disputed_program() {
     retract(&club);
     club.lie_about("carol", "app");
     club.ok("push carol; dave node start; eventually eval 'hook dave 2>&1 | grep disputed'");
+
+    // A node that updated the marks once more on its way out would wait for its own store.
+    club.ok("node=$(cat dave/lock); timeout 60 assize --home dave node stop || { kill -9 $node; false; }");
 }
 
 #[test]

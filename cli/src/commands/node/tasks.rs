@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, Weak},
 };
 
 use node::{
@@ -67,7 +67,8 @@ struct Building {
 /// The front end of the tasks, which writes to the log and never prompts.
 struct Background {
     log: Arc<Mutex<Log>>,
-    monitor: Arc<Monitor>,
+    /// The last refresh keeps this front end, and must not keep the monitor's store open with it.
+    monitor: Weak<Monitor>,
     warned: Mutex<BTreeSet<String>>,
     /// The compiler that the last build has lacked.
     compiler: Mutex<Option<Condition>>,
@@ -89,7 +90,7 @@ pub(super) fn spawn(
     let troubles = Troubles::new(store.home());
     let background = Arc::new(Background {
         log: log.clone(),
-        monitor: monitor.clone(),
+        monitor: Arc::downgrade(monitor),
         warned: Mutex::default(),
         compiler: Mutex::default(),
         stop: Stop::default(),
@@ -245,7 +246,7 @@ impl Shared {
             }
             Err(error) => {
                 let mut failure = describe(Kind::Package, &effect, &error.into());
-                self.background.monitor.live.record(&failure.text);
+                self.background.show_on_dashboard(&failure.text);
                 failure.text += &format!("; {MEND_SET}");
                 building.failures.insert(attribute, compiler.unwrap_or(failure));
             }
@@ -315,7 +316,13 @@ impl Background {
     /// Writes the end of a build to the log, and shows it on the dashboard.
     fn write_build(&self, event: &str, message: &str) {
         self.write(event, message);
-        self.monitor.live.record(message);
+        self.show_on_dashboard(message);
+    }
+
+    fn show_on_dashboard(&self, message: &str) {
+        if let Some(monitor) = self.monitor.upgrade() {
+            monitor.live.record(message);
+        }
     }
 
     fn write(&self, event: &str, message: &str) {
