@@ -49,10 +49,23 @@ class Itself(WithClone):
         for command, expected in steps:
             self.assertRegex(bob.shell(command), "(?s)^" + re.escape(expected).replace("…", ".*") + "$")
 
+        verify, _ = steps[-1]
+        self.assert_votes_replace_the_build(bob, verify)
+
         published = next(bob.directory.glob("*/assize"))
         published.write_bytes(with_changed_instruction(published))
-        verify, _ = steps[-1]
         self.assertIn(".text", bob.shell(verify, code=102))
+
+    def assert_votes_replace_the_build(self, bob, verify):
+        """Carol has no address for compilers, so she could not build the executable."""
+        carol = self.newcomer("carol")
+        for member in [self.alice, bob]:
+            member.shell(f"cd '{self.alice.directory}' && assize build -f release.jsonnet --share x86_64")
+            ticket = member.start_node()
+            carol.shell(f"assize peer add '{ticket}' && assize trust add {member.name} '{ticket}'")
+
+        said = carol.shell(f"tar -xzf ../release/*.tar.gz && {verify} --policy '2 of alice,bob'")
+        self.assertRegex(said, "(?s)by alice, bob.*✔ the build gives this file")
 
     def test_user_without_cargo_downloads_compilers_and_crates(self):
         cache = Path(os.environ.get("CARGO_HOME", Path.home() / ".cargo"), "registry/cache")
