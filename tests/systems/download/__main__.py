@@ -31,8 +31,6 @@ ROOT = Path(__file__).resolve().parents[3]
 GIVEN = Path(sys.argv.pop(1)).resolve()
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 ARCHIVE = GIVEN / f"assize-{VERSION}-{platform.machine()}-linux.tar.gz"
-# The test of `--address` needs the port that the executable has.
-PORT = int(os.environ.get("RELEASE_PORT", 0))
 
 
 class Release(unittest.TestCase):
@@ -50,7 +48,7 @@ class Release(unittest.TestCase):
             def log_message(self, *_):
                 pass
 
-        server = http.server.ThreadingHTTPServer(("127.0.0.1", PORT), functools.partial(Handler, directory=self.top))
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Handler, directory=self.top))
         threading.Thread(target=self.enterContext(server).serve_forever).start()
         self.addCleanup(server.shutdown)
         self.address = f"http://127.0.0.1:{server.server_port}/v"
@@ -297,7 +295,12 @@ class Jobs(WithAssize):
 
 
 class Address(WithAssize):
-    """Needs an executable from `--address http://127.0.0.1:$RELEASE_PORT/v`, with `--crates …/crates/{file}`."""
+    def setUp(self):
+        super().setUp()
+        blank, self.assize = self.assize, self.top / "stamped"
+        crates = self.address.removesuffix("/v") + "/crates/{file}"
+        self.shell(ROOT / "cli/dist/stamp", blank, self.assize, "--commit", "0a1b2c3d",
+                   "--address", self.address, "--crates", crates)
 
     def test_executable_knows_its_release(self):
         nar = self.pin("cc.wasm")
@@ -350,4 +353,4 @@ class Pinned(WithAssize):
             self.assertIn(row["archive"].split("+")[0], said)
 
 
-unittest.main(defaultTest=["Shell", "PowerShell", "Compilers", "Jobs", "Crates"])
+unittest.main(defaultTest=["Shell", "PowerShell", "Compilers", "Jobs", "Address", "Crates"])
