@@ -14,6 +14,7 @@ import answers
 import data
 import further
 import interface
+import marks
 import rust
 from machine import workplace
 
@@ -56,6 +57,7 @@ def check(assize: Path) -> list[str]:
             lost += [f"{release.name}: {line}" for line in sorted(lines)]
             data.use(assize, release / "data.tar.xz")
     further.use(assize)
+    marks.use(assize)
     return lost
 
 
@@ -72,6 +74,7 @@ match sys.argv[1:]:
         add(name, Path(assize).resolve(), Path(source).resolve())
     case ["formats", assize]:
         further.create(Path(assize).resolve(), ROOT)
+        marks.create(Path(assize).resolve(), ROOT)
     case ["check", assize]:
         report(check(Path(assize).resolve()))
     case ["rust"]:
