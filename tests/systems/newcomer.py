@@ -25,7 +25,10 @@ def environment_without_rust(home):
     """Keeps the machine's settings for certificates and proxies, which a newcomer there would have too."""
     own = ("ASSIZE", "CARGO", "RUST", "XDG_")
     env = {name: value for name, value in os.environ.items() if not name.startswith(own)}
-    path = [it for it in os.get_exec_path() if not any(shutil.which(tool, path=it) for tool in ["assize", "cargo"])]
+    path = [
+        directory for directory in os.get_exec_path()
+        if not any(shutil.which(tool, path=directory) for tool in ["assize", "cargo"])
+    ]
     return env | {"HOME": home, "PATH": os.pathsep.join([f"{home}/.local/bin", *path]), "NO_COLOR": "1"}
 
 
