@@ -119,8 +119,10 @@ fn greeting(shell: &Opened, failure: Option<&Failure>) -> String {
 /// Lets Ctrl-C stop the running command instead of Assize.
 fn forward_interruptions(keyboard: Keyboard) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut ctrl_c = runtime.block_on(async { platform::ctrl_c::CtrlC::listen() })?;
     std::thread::Builder::new().spawn(move || {
-        while runtime.block_on(tokio::signal::ctrl_c()).is_ok() {
+        loop {
+            runtime.block_on(ctrl_c.pressed());
             keyboard.send(&Input::Interrupt);
         }
     })?;

@@ -161,7 +161,11 @@ impl Frontend for Terminal {
     }
 
     fn interruption(&self) -> Pin<Box<dyn Future<Output = ()>>> {
-        Box::pin(async { _ = tokio::signal::ctrl_c().await })
+        Box::pin(async {
+            if let Ok(mut ctrl_c) = platform::ctrl_c::CtrlC::listen() {
+                ctrl_c.pressed().await;
+            }
+        })
     }
 
     fn notice(&self, notice: Notice<'_>) {

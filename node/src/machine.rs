@@ -260,8 +260,10 @@ impl Call {
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let result = runtime.block_on(async {
             tokio::select! {
-                result = work => Ok(result),
+                // The front end must listen before the work begins, or it could miss Ctrl-C.
+                biased;
                 () = self.machine.frontend.interruption() => Err(Error::Interrupted),
+                result = work => Ok(result),
                 () = self.request.limit.reached() => Err(Error::TimeUp),
             }
         });

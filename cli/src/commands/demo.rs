@@ -77,6 +77,7 @@ impl Demo {
         let path = kept.as_deref().unwrap_or(dir.path()).to_owned();
         let (done, ended) = mpsc::sync_channel(1);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let mut ctrl_c = runtime.block_on(async { platform::ctrl_c::CtrlC::listen() })?;
         // The nodes stay in this channel, so that this thread can stop them at any time.
         let (started, nodes) = mpsc::channel();
 
@@ -100,7 +101,7 @@ impl Demo {
             let watched = tokio::task::spawn_blocking(move || ended.recv());
             tokio::select! {
                 _ = watched => false,
-                _ = tokio::signal::ctrl_c() => true,
+                () = ctrl_c.pressed() => true,
             }
         });
         nodes.try_iter().for_each(drop);

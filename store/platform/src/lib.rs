@@ -33,7 +33,7 @@ use unix as family;
 use windows as family;
 
 #[doc(hidden)]
-pub use family::{children, termios};
+pub use family::{children, ctrl_c, termios};
 pub use family::{ipc, posix, records, signals, terminal};
 
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,6 +1,7 @@
 //! Linux and macOS. `system` has what differs between them.
 
 pub mod children;
+pub mod ctrl_c;
 pub(crate) mod files;
 pub(crate) mod host;
 pub mod ipc;

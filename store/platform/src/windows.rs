@@ -2,6 +2,7 @@
 #![allow(unsafe_code, reason = "the standard library lacks these calls")]
 
 pub mod children;
+pub mod ctrl_c;
 pub(crate) mod files;
 pub(crate) mod host;
 pub mod ipc;

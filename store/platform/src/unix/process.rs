@@ -3,6 +3,7 @@
 use std::{
     fs::File,
     io,
+    mem::ManuallyDrop,
     os::{
         fd::AsFd as _,
         unix::process::{CommandExt as _, ExitStatusExt as _},
@@ -24,6 +25,7 @@ pub use super::limits::kill_self;
 pub use super::system::{die_with_parent, is_suspended, own_executable};
 pub use std::os::unix::process::parent_id;
 
+use super::ctrl_c::CtrlC;
 use crate::types::Death;
 
 pub(crate) const SYSTEM_VARIABLES: &[&str] = &[];
@@ -129,11 +131,12 @@ pub fn unbuffered_stdout() -> io::Result<File> {
 /// Returns a future that completes when the user or the system asks this process to end.
 pub fn shutdown_requested() -> io::Result<impl Future<Output = ()>> {
     let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
+    // A further Ctrl-C must not cut the shutdown short, so this listener stays for good.
+    let mut interrupt = ManuallyDrop::new(CtrlC::listen()?);
     Ok(async move {
         tokio::select! {
             _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
+            () = interrupt.pressed() => {}
         }
     })
 }

@@ -80,9 +80,9 @@ extern "C" fn handle(signal: i32) {
     Errno::set_raw(error);
 }
 
-fn set_handler(signal: Signal, handler: SigHandler) -> nix::Result<SigAction> {
+pub(super) fn set_handler(signal: Signal, handler: SigHandler) -> nix::Result<SigAction> {
     // Without the mask, the handler of a later signal would run first.
-    // SAFETY: `handle` only uses atomics and `write`.
+    // SAFETY: The handlers of this crate only use atomics, `write` and `_exit`.
     unsafe { sigaction(signal, &SigAction::new(handler, SaFlags::SA_RESTART, SigSet::all())) }
 }
 
