@@ -52,8 +52,6 @@ fn repeated_kills_lose_no_data() {
         }
         thread::sleep(Duration::from_millis(spread(n) % 250));
         dave.kill();
-        // Another process can take the port meanwhile, and nobody needs to find Dave there again.
-        dave.address.clear();
         // The download may already have succeeded, or it may have failed because the node was
         // killed.
         let _ = fetch.kill();

@@ -105,7 +105,10 @@ impl Machine {
     pub fn start(mut self) -> Self {
         let listen = match self.address.split_once("/p2p/") {
             Some((address, _)) => address.to_owned(),
-            None if self.address.is_empty() => "/ip4/127.0.0.1/tcp/0".into(),
+            // Another test could take an unreserved port while the node is down.
+            None if self.address.is_empty() => {
+                format!("/ip4/127.0.0.1/tcp/{}", crate::reserve_address().port())
+            }
             None => self.address.clone(),
         };
         let mut command =
