@@ -36,20 +36,6 @@ fn shell_asks_once_for_each_command_and_its_access() {
     sandbox.fails(&["shell", "--", "true"], 1, &["`b` becomes a command", "`b` may"]);
 }
 
-/// The evaluation before the question has handled Ctrl-C for a while.
-#[test]
-fn ctrl_c_ends_a_question() {
-    let asked = project("shell:: { a: program('sudo') }").shell(
-        r#"mkfifo ../keys; exec 3<>../keys
-        command='exec env --default-signal=INT assize shell -- sudo'
-        timeout 180 script -qec "$command" /dev/null <&3 | while read -r line; do
-          [[ $line != *y/N* ]] || { echo asked; printf '\3' >&3; }
-        done
-        exit "${PIPESTATUS[0]}""#,
-    );
-    assert_eq!((asked.code, asked.out.as_str()), (130, "asked\n"), "{asked:?}");
-}
-
 #[test]
 fn typed_package_needs_consent_only_for_a_surprise() {
     let sandbox = project(

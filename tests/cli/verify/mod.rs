@@ -154,6 +154,20 @@ fn native_program_is_refused_with_the_reason() {
     sandbox.fails(&["install", "-f", ".", "tool"], 1, &["native code has no sandbox", "-o DIR"]);
 }
 
+/// The question follows a failed download, during which Assize has handled Ctrl-C itself.
+#[test]
+fn ctrl_c_ends_the_offer_of_a_recipe() {
+    let asked = Sandbox::warm(ASSIZE).shell(
+        r#"mkfifo keys; exec 3<>keys
+        command='exec env --default-signal=INT assize build --builtin rust.rustc'
+        timeout 180 script -qec "$command" /dev/null <&3 | while read -r line; do
+          [[ $line != *y/N* ]] || { echo asked; printf '\3' >&3; }
+        done
+        exit "${PIPESTATUS[0]}""#,
+    );
+    assert_eq!((asked.code, asked.out.as_str()), (130, "asked\n"), "{asked:?}");
+}
+
 #[test]
 fn recipe_is_offered_on_a_terminal_and_named_elsewhere() {
     let sandbox = Sandbox::warm(ASSIZE);

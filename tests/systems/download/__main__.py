@@ -288,6 +288,10 @@ class Jobs(WithAssize):
             self.job("upload", "v1", PATH=f"{gh.parent}:{self.env['PATH']}")
             self.assertEqual(sorted(os.listdir(self.home / "v1")), sorted(os.listdir(self.next)))
 
+    def test_address_of_crates_is_checked_before_compiling(self):
+        said = self.job("executables", "x86_64-linux", code=1, CRATES="https://example.org/crates")
+        self.assertIn("the template for crates is not a URL", said)
+
     def test_unknown_job_is_refused(self):
         for arguments in [["compilers"], ["compilers", "java"], ["publish"]]:
             self.assertIn("usage:", self.job(*arguments, code=2))
