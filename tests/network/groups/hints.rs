@@ -88,7 +88,7 @@ fn each_suggestion_in_the_sources_works() {
     let commands = BTreeSet::from_iter(suggestions(&text));
     assert!(commands.len() > 15, "{commands:?}");
 
-    for command in commands {
+    for (number, command) in commands.into_iter().enumerate() {
         let words = command.split(' ').map(|word| match word {
             "{action}" | "{}" => "$(cat ../action)",
             "{key}" => "$(alice key show)",
@@ -100,7 +100,9 @@ fn each_suggestion_in_the_sources_works() {
             word => word,
         });
         let line = Vec::from_iter(words).join(" ");
-        club.ok(&format!("rm -rf user written; cp -a dave user; cd app; as user {line} {ANSWERS}; as user node stop || true"));
+        // A background process of the previous command may still write to that command's store.
+        let user = format!("user{number}");
+        club.ok(&format!("rm -rf written; cp -a dave {user}; cd app; as {user} {line} {ANSWERS}; as {user} node stop || true"));
     }
 }
 

@@ -261,7 +261,8 @@ class Care(Story):
         until(lambda: "split" in kinds(self.ann), pause=1)
         self.assertEqual(self.world.newest_set(), fix)
 
-        self.assertTrue(self.world.change())
+        if not self.world.change():
+            self.fail(self.world.refusal)
         until(lambda: self.has_newest(ben), pause=1)
         self.assertEqual(self.world.documents(ben)[-1]["packages"], [fix])
 
