@@ -117,6 +117,20 @@ fn split_is_announced_and_remembered() {
 
 #[test]
 #[ignore = "run `.ci/test tests/groups`"]
+fn member_who_lags_on_a_rejected_branch_does_not_renew_the_split() {
+    let club = club();
+    club.found().ok("join dave
+        alice group draft kept --policy 'all of everyone' >kept; alice group draft lost >lost
+        for draft in kept lost; do alice -q group sign $draft -y; done
+        dave join kept -y; for who in alice bob carol; do $who join lost -y; done; push carol
+        change; bob join club.group -y; push bob");
+    club.exits(11, "dave group show").has("kept, version 2").has("lost, version 3");
+
+    club.ok("dave join kept -y; dave group show").has("kept, version 2").lacks("two different");
+}
+
+#[test]
+#[ignore = "run `.ci/test tests/groups`"]
 fn cause_of_staleness_is_named_and_a_wrong_clock_is_repaired() {
     let club = club();
     club.found()

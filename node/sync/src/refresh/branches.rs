@@ -20,7 +20,6 @@ impl GroupClient {
         for_group.terms.is_for_others = true;
         let trust = for_group.trust_state(store, &[])?;
         let split = self.files.split()?;
-        let dismissed = self.files.dismissed_branches()?;
         let mut sources = Sources::new(self)?;
 
         let mut tips = Vec::new();
@@ -54,14 +53,29 @@ impl GroupClient {
                 return Ok(true);
             }
 
-            let mut rejected = dismissed.iter().filter(|known| own.lacks(&known.acknowledgement()));
-            let has_ended =
-                own.outranks(branch.current()) || rejected.any(|known| contains(&branch, known));
+            let is_open = split.is_none() && !own.outranks(branch.current());
             // A retired admin's key and one member must not be able to stop a working group.
             let matters = own.has_admin_on(&branch) || !trust.policy().has_quorum(trust.voters());
-            if split.is_none() && !has_ended && matters {
+            if is_open && matters && !self.is_rejected(own, &branch)? {
                 self.files.remember_split([own.current().clone(), branch.current().clone()])?;
                 return Ok(false);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns `true` if the user has chosen against `branch` when they ended a split.
+    fn is_rejected(&self, own: &Chain, branch: &Chain) -> Result<bool> {
+        let mut rejected = self.files.dismissed_branches()?;
+        rejected.retain(|tip| own.lacks(&tip.acknowledgement()));
+        if rejected.iter().any(|tip| contains(branch, tip)) {
+            return Ok(true);
+        }
+
+        // A member can lag behind, and name an earlier version than the one that the user has seen.
+        for tip in rejected {
+            if self.trace(own, tip)?.is_some_and(|whole| contains(&whole, branch.current())) {
+                return Ok(true);
             }
         }
         Ok(false)
