@@ -72,7 +72,7 @@ impl GroupClient {
             return Ok(true);
         }
 
-        // A member can lag behind, and name an earlier version than the one that the user has seen.
+        // A member can still be on an earlier version than the one that the user has seen.
         for tip in rejected {
             if self.trace(own, tip)?.is_some_and(|whole| contains(&whole, branch.current())) {
                 return Ok(true);
