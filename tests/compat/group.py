@@ -16,7 +16,7 @@ from machine import Place
 # The signed document cannot name a port that is free in every later run, so a proxy serves this host.
 MIRROR = "http://mirror.example/mirror/"
 MEMBERS = ["gwen", "hank"]
-CALENDAR = Path(__file__).resolve().parents[1] / "calendar/library"
+TRACER = Path(__file__).resolve().parents[1] / "calendar/tracer.c"
 
 
 class Proxy(http.server.SimpleHTTPRequestHandler):
@@ -33,8 +33,10 @@ def served(place: Place) -> Iterator[None]:
     created = place.files / "created"
     if created.exists():
         offset = int(created.read_text()) + 60 - int(time.time())
-        library = subprocess.check_output([CALENDAR, place.top], text=True).strip()
-        place.prefix = ["env", f"LD_PRELOAD={library}", f"CALENDAR_OFFSET={offset}"]
+        tracer = place.top / "tracer"
+        if not tracer.exists():
+            subprocess.run(["cc", TRACER, "-o", tracer], check=True)
+        place.prefix = [str(tracer), str(offset)]
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Proxy, directory=place.files)) as server:
         threading.Thread(target=server.serve_forever).start()
         place.prefix += ["env", f"http_proxy=http://127.0.0.1:{server.server_port}", "no_proxy=localhost"]
