@@ -17,9 +17,10 @@ function(assize, packages)
       'node_modules/d': {
         name: '@s/real',
         version: '1.0.0',
-        resolved: 'https://example.org/d.tgz',
+        resolved: 'https://example.org/@s/real/-/real-1.0.0.tgz',
         integrity: 'sha1-a sha512-b',
       },
+      'node_modules/fork': { version: '1.0.0', resolved: 'https://example.org/fork.tgz', integrity: 'sha512-c' },
       'node_modules/native': { os: ['linux'], cpu: ['x64'] },
       'node_modules/mac': { os: ['darwin'] },
       'node_modules/peer': { hasInstallScript: true },
@@ -32,8 +33,11 @@ function(assize, packages)
     [std.strReplace(it, 'node_modules/', '') for it in npm.closure([''])], ['', 'a', 'a/@s/b', 'a/c', 'd', 'peer', 'unix']
   );
   assert std.assertEqual(
-    npm.tarball(npm.find('d')), { npm: '@s/real@1.0.0', hash: 'sha512-b', url: 'https://example.org/d.tgz' }
+    npm.tarball(npm.find('d')),
+    { npm: '@s/real@1.0.0', hash: 'sha512-b', url: 'https://example.org/@s/real/-/real-1.0.0.tgz' },
   );
+  // A registry has other bytes under the name and the version of a fork.
+  assert std.assertEqual(npm.tarball(npm.find('fork')), { hash: 'sha512-c', url: 'https://example.org/fork.tgz' });
   packages.tools.expect({
     name: 'js-tests',
     tool: packages.js.app({
