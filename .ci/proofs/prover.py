@@ -162,11 +162,15 @@ class Prover:
         """Records a success. Records a failure too, unless the check has a key that differs from its row's."""
         old = table.read(table.PATH).get(check.name, Row(check.name, "failed"))
         key = self.key(check, self.deadline)
+        start = time.monotonic()
         try:
             key_after, output, seconds = self.build(check, from_scratch) if check.store else self.execute(check)
             if old.key == key == key_after and output != old.output:
                 raise Failure(f"the same inputs give {output}, but have given {old.output}")
         except Failure:
+            # The first success will find this attempt's builds in the caches, so its own time would be too short.
+            if not old.has_succeeded:
+                old = replace(old, seconds=max(old.seconds, math.ceil(time.monotonic() - start)))
             if not check.has_key or key == old.key:
                 table.write(table.PATH, replace(old, result="failed"))
             raise

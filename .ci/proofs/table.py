@@ -22,7 +22,7 @@ EMPTY = "-"
 @dataclass
 class Row:
     name: str
-    # `ok`, or `failed` if the last attempt has failed. The other fields describe the last success.
+    # `ok`, or `failed` if the last attempt has failed. The other fields describe the last success, if there is one.
     result: str
     date: str = EMPTY
     commit: str = EMPTY

@@ -147,6 +147,13 @@ class Prove(unittest.TestCase):
         self.prove()
         self.assertEqual(self.rows()["x/plain"]["result"], "ok")
 
+    def test_first_success_keeps_the_cost_of_a_failed_attempt(self):
+        self.write({"../plain": "sleep 4; false"})
+        self.prove("x/plain", code=1)
+        self.write({"../plain": ""})
+        self.prove("x/plain")
+        self.assertGreaterEqual(int(self.rows()["x/plain"]["seconds"]), 4)
+
     def test_other_output_of_the_same_inputs_stays_a_failure(self):
         self.prove("one")
         self.edit("one", output="nar:other")
