@@ -81,12 +81,12 @@ pub fn fstat(fd: &OwnedFd) -> Result<Stat> {
     })
 }
 
-pub fn stat(path: &Path) -> Result<Stat> {
-    fstat(&open(path, OFlags::PATH, Mode::empty())?)
+pub fn stat(path: impl AsRef<Path>) -> Result<Stat> {
+    fstat(&open(path.as_ref(), OFlags::PATH, Mode::empty())?)
 }
 
-pub fn lstat(path: &Path) -> Result<Stat> {
-    describe(&open_entry(path, api::FILE_READ_ATTRIBUTES)?)
+pub fn lstat(path: impl AsRef<Path>) -> Result<Stat> {
+    describe(&open_entry(path.as_ref(), api::FILE_READ_ATTRIBUTES)?)
 }
 
 pub fn statat(directory: &OwnedFd, name: &OsStr, _: AtFlags) -> Result<Stat> {
