@@ -90,7 +90,7 @@ pub fn lstat(path: impl AsRef<Path>) -> Result<Stat> {
 }
 
 pub fn statat(directory: &OwnedFd, name: &OsStr, _: AtFlags) -> Result<Stat> {
-    lstat(&path_of(directory)?.join(name))
+    lstat(path_of(directory)?.join(name))
 }
 
 pub fn access(path: &Path, wanted: Access) -> Result<()> {
