@@ -240,9 +240,13 @@ impl Cli {
             kept.group = group.label().map(Into::into);
 
             let chosen = context.in_group(&group);
+            let is_node = is_node(&command);
             let result = execute(command, &chosen.with_hints(hints.clone(), kept.clone()));
-            // The command may have created the store.
-            context.register_store();
+            // The command may have created the store. A node must write nothing at this point,
+            // because `node stop` has returned, and its script may be deleting the settings.
+            if !is_node {
+                context.register_store();
+            }
             result.map_err(|error| names.add_hint(&context, error))
         });
         match result {
@@ -260,7 +264,7 @@ fn execute(command: Command, context: &Context) -> Result<ExitCode, CliError> {
     let _node = keeps_node(&command).then(|| context.machine.keep_node());
     let installs = matches!(command, Command::Install(_) | Command::Upgrade(_));
     let imports = matches!(command, Command::Attest(_));
-    let is_node = matches!(command, Command::Node(node::NodeCommand::Run(_)));
+    let is_node = is_node(&command);
     let result = dispatch(command, context);
 
     // A node keeps the marks up to date while it runs. Afterwards, one of its threads may still own
@@ -276,6 +280,10 @@ fn execute(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         marks::update(&context.call());
     }
     result
+}
+
+fn is_node(command: &Command) -> bool {
+    matches!(command, Command::Node(node::NodeCommand::Run(_)))
 }
 
 fn group_rule(command: &Command) -> Rule {

@@ -2,7 +2,8 @@
 //! interface.
 
 use std::{
-    io::{Read as _, Write as _},
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    process::Command,
     thread,
     time::{Duration, Instant},
 };
@@ -346,4 +347,23 @@ fn peer_addresses_are_validated() {
     machine.sandbox.ok(["peer", "remove", id]);
     assert_eq!(machine.sandbox.ok(["peer", "list"]), "");
     machine.sandbox.fails(&["node", "run", "--listen", "/ip4/127.0.0.1"], 1, &["cannot listen"]);
+}
+
+/// A script may delete its temporary settings as soon as a node has released the store.
+#[test]
+fn node_hides_its_new_store_at_the_start_and_writes_no_settings_at_the_end() {
+    let sandbox = Sandbox::new(ASSIZE);
+    let run = ["node", "run", "--no-mdns", "--json", "--listen", "/ip4/127.0.0.1/tcp/0"];
+    let mut node = sandbox.command(run).spawn().expect("a node");
+    let mut log = BufReader::new(node.stderr.take().expect("a pipe")).lines();
+    assert!(log.any(|line| line.expect("a line").contains("listening")));
+
+    let settings = sandbox.project().with_file_name("config");
+    let known_stores = std::fs::read_dir(settings.join("assize/stores")).map_or(0, Iterator::count);
+    std::fs::remove_dir_all(&settings).expect("the settings");
+
+    Command::new("sh").args(["-c", &format!("kill {}", node.id())]).status().expect("a shell");
+    assert!(node.wait().expect("a process").success());
+    assert_eq!(known_stores, 1);
+    assert!(!settings.exists());
 }

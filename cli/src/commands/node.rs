@@ -153,6 +153,7 @@ impl Run {
         let peers = parse_addresses(&self.peer)?;
         let own = context.machine.keys().attester()?;
         let (store, service) = context.machine.serve_store()?;
+        context.register_store();
         let (commands, received) = mpsc::channel(COMMAND_CAPACITY);
         let file = self.log.as_deref().map(LogFile::open).transpose()?;
         let log = Arc::new(Mutex::new(Log { json: context.json, quiet: context.quiet, file }));
