@@ -240,14 +240,8 @@ impl Cli {
             kept.group = group.label().map(Into::into);
 
             let chosen = context.in_group(&group);
-            let is_node = is_node(&command);
-            let result = execute(command, &chosen.with_hints(hints.clone(), kept.clone()));
-            // The command may have created the store. A node must write nothing at this point,
-            // because `node stop` has returned, and its script may be deleting the settings.
-            if !is_node {
-                context.register_store();
-            }
-            result.map_err(|error| names.add_hint(&context, error))
+            execute(command, &chosen.with_hints(hints.clone(), kept.clone()))
+                .map_err(|error| names.add_hint(&context, error))
         });
         match result {
             Ok(code) => code,
@@ -264,14 +258,18 @@ fn execute(command: Command, context: &Context) -> Result<ExitCode, CliError> {
     let _node = keeps_node(&command).then(|| context.machine.keep_node());
     let installs = matches!(command, Command::Install(_) | Command::Upgrade(_));
     let imports = matches!(command, Command::Attest(_));
-    let is_node = is_node(&command);
+    let is_node = matches!(command, Command::Node(node::NodeCommand::Run(_)));
     let result = dispatch(command, context);
 
-    // A node keeps the marks up to date while it runs. Afterwards, one of its threads may still own
-    // the store without serving it, so this process would wait for itself.
+    // A node does all of the following while it runs. By now, `node stop` has returned, and its
+    // script may be deleting the settings. One of the node's threads may also still own the store
+    // without serving it, so this process would wait for itself.
     if is_node {
         return result;
     }
+
+    // The command may have created the store.
+    context.register_store();
 
     // Launchers and the shell's hook learn of the command's news only through the marks.
     if installs {
@@ -280,10 +278,6 @@ fn execute(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         marks::update(&context.call());
     }
     result
-}
-
-fn is_node(command: &Command) -> bool {
-    matches!(command, Command::Node(node::NodeCommand::Run(_)))
 }
 
 fn group_rule(command: &Command) -> Rule {
