@@ -9,8 +9,8 @@ local rust = packages.rust { rules:: 3 };
 
 local executable(processor) = rust.program({
   name: 'assize',
-  // Cargo's settings have flags that only speed up unoptimized executables. The table changes after each long check,
-  // and would rebuild every crate that gets the whole tree because one of its strings leads there, such as "../..".
+  // Cargo's settings have flags that only speed up unoptimized executables. A crate with a string such as "../.."
+  // gets the whole tree, so each new row in `proved.txt` would rebuild it.
   src: assize.source('.', exclude=['.cargo', 'tests/proved.txt']),
   env: assize.parseToml(importstr '.cargo/config.toml').env,
   packages: ['cli'],
