@@ -37,4 +37,4 @@ function(assize, packages, target)
       settings: std.join(' ', ['-D' + setting for setting in settings]),
       replaced: std.join(' ', ['--keep-global-symbol=' + name for name in replaced]),
     })],
-  }) { src:: source }
+  }) { source:: source }

@@ -63,7 +63,7 @@ function(assize, packages)
     // The notices that must accompany a Rust program, for the libraries that this set adds to it.
     licenses:: packages.sh.run({
       name: 'linux-licenses',
-      inputs: { mimalloc: linux.allocator(linux.targets[0]).src, musl: packages.libc.musl },
+      inputs: { mimalloc: linux.allocator(linux.targets[0]).source, musl: packages.libc.musl },
       script: 'cp /in/mimalloc/LICENSE /out/mimalloc && cp /in/musl/COPYRIGHT /out/musl',
     }),
 
