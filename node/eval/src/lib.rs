@@ -127,7 +127,7 @@ pub enum Mode {
 /// The limits of an evaluation.
 #[derive(Debug, Clone)]
 pub struct EvalLimits {
-    /// Maximum wall-clock time, which is also the maximum CPU time.
+    /// Maximum CPU time. The elapsed time may be ten times as long.
     pub time: Duration,
     /// Maximum memory in bytes.
     pub memory: u64,

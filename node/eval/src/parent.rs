@@ -1,5 +1,5 @@
 //! The parent's side of an evaluation. The parent starts the worker and reads its output. A worker
-//! that exceeds the time limit is killed.
+//! limits its own CPU time, and the parent kills one that does not finish.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -7,7 +7,7 @@ use std::{
     process::{Child, ExitStatus, Stdio},
     sync::mpsc,
     thread,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use platform::process::{self, Death};
@@ -33,6 +33,10 @@ const RUNTIME_BYTES_MAX: usize = 4096;
 /// Maximum number of queued events. When the queue is full, the worker has to wait.
 const QUEUED_EVENTS_MAX: usize = 256;
 
+/// The elapsed time that a worker gets, as a multiple of its CPU time. On a busy machine, a correct
+/// evaluation spends most of its time waiting for a processor.
+const ELAPSED_TIME_FACTOR: u32 = 10;
+
 /// Settings for the worker's memory allocator. They affect only the GNU C library.
 ///
 /// The evaluator allocates millions of small blocks, and the process exits soon afterwards. By
@@ -52,7 +56,7 @@ const ALLOCATOR: [(&str, &str); 3] = [
 /// `exe` is a program that acts as a worker when it is run with the arguments `worker evaluate`.
 /// `on_trace` receives the output of `std.trace`, one line at a time and without control
 /// characters. Blocks until the worker has answered or has been killed, which never takes much
-/// longer than `limits.time`.
+/// longer than ten times `limits.time`.
 ///
 /// The project's files can cause an error, but they can never crash this process. If the worker was
 /// killed, the error says why.
@@ -72,7 +76,7 @@ pub(super) fn evaluate_with(
     omissions: &Omissions<'_>,
     mut on_trace: impl FnMut(&str),
 ) -> Result<Evaluation, EvalError> {
-    let end = Instant::now() + limits.time;
+    let end = Instant::now() + elapsed_time_max(limits);
     let (mut child, input) = start(exe, request, limits)?;
     // An honest worker has only one open question.
     let answer = |question: &str| _ = input.try_send(omissions.answer(question));
@@ -88,6 +92,10 @@ pub(super) fn evaluate_with(
         Some(answer) if has_succeeded => answer,
         _ => Err(output.fault(status, limits).into()),
     }
+}
+
+fn elapsed_time_max(limits: &EvalLimits) -> Duration {
+    limits.time.saturating_mul(ELAPSED_TIME_FACTOR)
 }
 
 fn worker_error(error: &std::io::Error) -> EvalError {
@@ -109,7 +117,7 @@ fn start(
             .filter_map(|directory| local::originals::find(directory))
             .collect(),
         memory: limits.memory,
-        cpu_seconds: limits.time.as_secs().max(1) + 1,
+        cpu_seconds: limits.time.as_secs().max(1),
         answer_bytes: limits.answer,
     };
     let job = serde_json::to_vec(&job).map_err(|error| Fault::Worker { why: error.to_string() })?;
@@ -241,11 +249,12 @@ impl WorkerOutput {
     /// Determines why there is no valid answer.
     fn fault(&self, status: ExitStatus, limits: &EvalLimits) -> Fault {
         let doing = self.doing.clone();
-        let seconds = limits.time.as_secs();
         let bytes = limits.memory;
         match process::death(status) {
-            _ if self.timed_out => Fault::TimedOut { seconds, doing },
-            Some((Death::TimeUp, _)) => Fault::TimedOut { seconds, doing },
+            _ if self.timed_out => {
+                Fault::TimedOut { seconds: elapsed_time_max(limits).as_secs(), doing }
+            }
+            Some((Death::TimeUp, _)) => Fault::TimedOut { seconds: limits.time.as_secs(), doing },
 
             Some((Death::Killed, _)) => Fault::OutOfMemory { bytes, doing },
             Some((Death::Aborted, _)) if self.runtime.contains("memory allocation of") => {

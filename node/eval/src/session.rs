@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
     rc::Rc,
     sync::{Arc, Mutex, PoisonError},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use jrsonnet_evaluator::{
@@ -15,6 +15,7 @@ use jrsonnet_evaluator::{
     error::ErrorKind,
     parser::{Source, SourceFile, SourcePath, Span},
 };
+use platform::posix::process::{ClockId, clock_gettime};
 use protocol::{
     derivation::Derivation,
     glob::Glob,
@@ -400,7 +401,8 @@ pub(super) fn span_location(span: &Span) -> Option<SourceLocation> {
 /// The current activity of an evaluation. Another thread can read it.
 #[derive(Default)]
 pub(super) struct Activity {
-    parsing: Mutex<Option<(String, Instant)>>,
+    /// The file that is being parsed, and the CPU time that had been used before.
+    parsing: Mutex<Option<(String, Duration)>>,
     /// `true` in a worker process, whose parent gets reports and answers questions.
     has_parent: bool,
 }
@@ -416,7 +418,7 @@ impl Activity {
         if self.has_parent {
             super::stderr::report(&format!("parsing {file}"));
         }
-        *self.parsing.lock().unwrap_or_else(PoisonError::into_inner) = Some((file, Instant::now()));
+        *self.parsing.lock().unwrap_or_else(PoisonError::into_inner) = Some((file, cpu_time()));
     }
 
     /// Records that the parser has finished.
@@ -427,11 +429,16 @@ impl Activity {
         }
     }
 
-    /// Returns the file that is being parsed, if parsing it has already taken longer than `limit`.
+    /// Returns the file that is being parsed, if that has taken more CPU time than `limit`.
     pub(super) fn parsing_longer_than(&self, limit: Duration) -> Option<String> {
         let parsing = self.parsing.lock().unwrap_or_else(PoisonError::into_inner);
-        parsing.as_ref().filter(|(_, since)| since.elapsed() > limit).map(|(file, _)| file.clone())
+        let (file, before) = parsing.as_ref()?;
+        (cpu_time().saturating_sub(*before) > limit).then(|| file.clone())
     }
+}
+
+fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default()
 }
 
 /// Returns the path of the project file that `source` refers to, or `None` for the library.

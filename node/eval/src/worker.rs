@@ -48,7 +48,7 @@ pub(super) const JOB_BYTES_MAX: u64 = 1 << 20;
 /// Stack size of the evaluation thread. Only the part that is actually used takes up memory.
 const STACK_BYTES: usize = 256 << 20;
 
-/// Timeout for parsing one file. A megabyte takes about half a second. If parsing takes much
+/// CPU time for parsing one file. A megabyte takes about half a second. If parsing takes much
 /// longer, the parser is backtracking.
 const PARSE_TIMEOUT: Duration = Duration::from_secs(10);
 

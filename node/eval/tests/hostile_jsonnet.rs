@@ -6,7 +6,7 @@
 
 use std::{
     assert_matches, fs,
-    os::unix::fs::symlink,
+    os::unix::fs::{PermissionsExt as _, symlink},
     path::{Path, PathBuf},
     process::ExitCode,
     time::{Duration, Instant},
@@ -426,6 +426,8 @@ const TESTS: &[(&str, fn())] = &[
     ("valid project is evaluated", valid_project_is_evaluated),
     ("output of std.trace arrives", trace_output_arrives),
     ("missing worker is an error", missing_worker_is_an_error),
+    ("waiting does not count as CPU time", waiting_is_not_cpu_time),
+    ("worker that waits forever is killed", waiting_worker_is_killed),
     ("deep and wide input within the limits is evaluated", input_within_limits_is_evaluated),
     ("long chain of derivations is resolved", long_chain_is_resolved),
 ];
@@ -455,16 +457,20 @@ fn trace_output_arrives() {
     assert_eq!(lines, ["build.jsonnet:1: a[1mb", "c", "build.jsonnet:1: d"]);
 }
 
-fn missing_worker_is_an_error() {
-    let root = project("1");
-    let request = Request {
+fn json_request(root: PathBuf) -> Request {
+    Request {
         sets: [].into(),
         outlines: None,
-        root: root.path(),
+        root,
         file: "build.jsonnet".into(),
         attribute: None,
         mode: Mode::Json,
-    };
+    }
+}
+
+fn missing_worker_is_an_error() {
+    let root = project("1");
+    let request = json_request(root.path());
     for (exe, expected) in [
         ("/nonexistent", "cannot run"),
         ("/bin/true", "invalid answer"),
@@ -474,6 +480,30 @@ fn missing_worker_is_an_error() {
             evaluate(Path::new(exe), &request, &limits(), |_| {}).expect_err("there is no worker");
         assert!(error.to_string().contains(expected), "{error}");
     }
+}
+
+/// Evaluates `1` in a worker that a shell script stands in for, or starts.
+fn evaluate_through(script: &str, time: Duration) -> Result<Evaluation, EvalError> {
+    let root = project("1");
+    let exe = root.path().join("worker");
+    fs::write(&exe, format!("#!/bin/sh\n{script}\n")).expect("the project is writable");
+    fs::set_permissions(&exe, fs::Permissions::from_mode(0o755)).expect("the file is ours");
+
+    evaluate(&exe, &json_request(root.path()), &EvalLimits { time, ..limits() }, |_| {})
+}
+
+fn waiting_is_not_cpu_time() {
+    let worker = std::env::current_exe().expect("this program has a path");
+    let script = format!("sleep {}; exec '{}' \"$@\"", SHORT_TIME.as_secs() + 1, worker.display());
+
+    let evaluation = evaluate_through(&script, SHORT_TIME).expect("the worker has only waited");
+    assert_eq!(evaluation.json.as_deref(), Some("1"));
+}
+
+fn waiting_worker_is_killed() {
+    let error = evaluate_through("exec sleep 600", Duration::from_millis(200))
+        .expect_err("the worker never answers");
+    assert_matches!(*error.fault, Fault::TimedOut { seconds: 2, .. });
 }
 
 /// Checks that input just within the limits is parsed and evaluated without overflowing the stack.
