@@ -5,10 +5,15 @@ import json
 import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 from case import LabCase
 from network import ASSIZE, REPOSITORY, Router, until
+
+sys.path.append(str(REPOSITORY / "tests/src"))
+
+from manual import output_pattern  # noqa: E402
 
 GUIDE = (REPOSITORY / "docs/guides/start-group.md").read_text()
 COMMAND = re.compile(r"(?m)^(\w+)\$ (.*)\n((?:(?!\w+\$ |```).*\n)*)")
@@ -45,7 +50,7 @@ class Guide(LabCase):
         for name, line, shown in commands:
             done = machines[name].shell(line.replace("assize://…", self.link))
             self.assertEqual(done.returncode, 0, done)
-            self.assertRegex(done.stdout, "(?s)^" + re.escape(shown).replace("…", ".*") + "$")
+            self.assertRegex(done.stdout, output_pattern(shown))
             if printed := re.search("assize join '(.*)'", done.stdout):
                 self.link = printed[1]
 

@@ -6,9 +6,14 @@ usage: tests/packages/fixture run python3 -B tests/packages/editor
 import os
 import re
 import subprocess
+import sys
 import tempfile
 import unittest
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "src"))
+
+from manual import output_pattern  # noqa: E402
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs/packaging/editor.md"
 STORE = os.environ["ASSIZE_FIXTURE"]
@@ -44,8 +49,7 @@ class Editor(unittest.TestCase):
         lines = "".join(re.findall(r"```console\n(.*?)```", MANUAL.read_text(), re.S)).splitlines()
         script = "\n".join(f'{line[2:]} || echo "[exit code $?]"' for line in lines if line.startswith("$ "))
         expected = "\n".join(line for line in lines if not line.startswith("$ "))
-        pattern = ".*".join(map(re.escape, expected.split("…"))).replace("\\\n.*\\\n", "\n(.*\n)*")
-        self.assertRegex(self.shell(script), f"^{pattern}$")
+        self.assertRegex(self.shell(script), output_pattern(expected))
 
         self.shell("""cd greet; export JSONNET_PATH=.assize-editor/imports:.assize-editor/sets
             jsonnet -e "assert std.isFunction(import '@packages/lua/primes.libsonnet'); 1" """)

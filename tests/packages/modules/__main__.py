@@ -15,12 +15,17 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import threading
 import unittest
 from pathlib import Path
 
 from interface import differences, interface, sections
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "src"))
+
+from manual import output_pattern  # noqa: E402
 
 HERE = Path(__file__).resolve().parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))
@@ -64,7 +69,7 @@ class Project(unittest.TestCase):
         """Runs the commands of a block in the manual, and compares their output."""
         for line, expected in re.findall(r"^\$ (.*)\n((?:[^$].*\n)*)", session, re.M):
             found = self.shell(f'{line} || echo "[exit code $?]"')
-            self.assertRegex(found, "(?s)^" + re.escape(expected).replace("…", ".*") + "$")
+            self.assertRegex(found, output_pattern(expected))
 
     def copy(self, name):
         # With the old times, Cargo would reuse what another test has compiled from an edited copy.

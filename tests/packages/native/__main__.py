@@ -14,9 +14,10 @@ from crates import OwnCrates, RealCrates  # noqa: F401
 from itself import EarlierRelease, Itself, ItselfOnArm  # noqa: F401
 from people import KEPT, PROCESSORS, ROOT, Person, WithPeople, release_address, start
 
-sys.path.append(str(ROOT / "tests/network/lab"))
+sys.path += [str(ROOT / "tests/network/lab"), str(ROOT / "tests/src")]
 
 from audits import lie  # noqa: E402
+from manual import output_pattern  # noqa: E402
 
 GUIDE = (ROOT / "docs/packaging/native.md").read_text()
 RUST_FILE, C_FILE = re.findall(r"```jsonnet\n(.*?)```", GUIDE, re.S)
@@ -285,7 +286,7 @@ class Guide(WithPeople):
         people = {person.name: person for person in [alice, bob, carol]}
         for session in re.findall(r"```console\n(.*?)```", GUIDE, re.S):
             for name, line, expected in re.findall(r"^(\w+)\$ (.*)\n((?:(?!\w+\$ ).*\n)*)", session, re.M):
-                self.assertRegex(people[name].shell(line), "(?s)^" + re.escape(expected).replace("…", ".*") + "$")
+                self.assertRegex(people[name].shell(line), output_pattern(expected))
 
 
 class RealPrograms(WithPeople):

@@ -3,9 +3,14 @@
 import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 from people import PROCESSORS, ROOT, WithPeople, release_address, serve
+
+sys.path.append(str(ROOT / "tests/src"))
+
+from manual import output_pattern  # noqa: E402
 
 GUIDE = (ROOT / "docs/guides/check-assize.md").read_text()
 (CHECKING,) = re.findall(r"```console\n(.*?)```", GUIDE, re.S)
@@ -47,7 +52,7 @@ class Itself(WithClone):
         session = CHECKING.replace("URL#v0.7.0", f"{self.alice.directory}#{self.commit}").replace("0.7.0", VERSION)
         steps = re.findall(r"^\$ ((?:.*\\\n)*.*)\n((?:(?!\$ ).*\n)*)", session, re.M)
         for command, expected in steps:
-            self.assertRegex(bob.shell(command), "(?s)^" + re.escape(expected).replace("…", ".*") + "$")
+            self.assertRegex(bob.shell(command), output_pattern(expected))
 
         verify, _ = steps[-1]
         self.assert_votes_replace_the_build(bob, verify)

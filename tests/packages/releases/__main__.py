@@ -12,6 +12,7 @@ import re
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 import unittest
@@ -20,6 +21,10 @@ from pathlib import Path
 import wasmtime
 import wasmtime.component
 import yaml
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "src"))
+
+from manual import output_pattern  # noqa: E402
 
 MANUAL = (Path(__file__).resolve().parents[3] / "docs/packaging/releases.md").read_text()
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))
@@ -110,7 +115,7 @@ class Oci(Project):
         digests = []
         for line, expected in re.findall(r"^\$ (.*)\n((?:[^$].*\n)*)", session, re.M):
             found = self.shell(line)
-            self.assertRegex(found, "(?s)^" + re.escape(expected).replace("…", ".*") + "$")
+            self.assertRegex(found, output_pattern(expected))
             digests += [found] * ("resolve" in line)
         self.assertEqual(self.read("pulled/app.wasm"), self.read("app.wasm"))
         self.shell("assize build --rebuild -o ../again")
