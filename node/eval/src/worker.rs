@@ -27,7 +27,7 @@ use super::{
     Pack, Request,
     error::{EvalError, Fault, SourceLocation, clean},
     run,
-    session::Activity,
+    session::{Activity, cpu_time},
     wire::Answer,
 };
 
@@ -87,6 +87,8 @@ fn read_job() -> Result<Job, String> {
     for original in &job.originals {
         local::originals::open(original.clone()).map_err(|error| error.to_string())?;
     }
+    // The first use of this clock makes a system call that a confined process may not make.
+    cpu_time();
     let outlines = job.request.outlines.iter().filter(|directory| directory.exists());
     let readable = [&job.request.root].into_iter().chain(job.request.sets.values()).chain(outlines);
     confine::confine_and_verify(readable.map(AsRef::as_ref), None)?;
