@@ -1,7 +1,6 @@
 """Groups that live on nodes, on mirrors, or on both."""
 
 import re
-import shutil
 
 from case import LabCase
 from network import until
@@ -67,7 +66,8 @@ class Groups(LabCase):
             until(lambda: seed.has(nar))
 
         hand_over("p0")
-        shutil.rmtree(seed.store / "evaluations")
+        # The node may still be writing there, which would make a deletion fail.
+        (seed.store / "evaluations").rename(seed.store.with_name("evaluations"))
         hand_over("p1")
         # The cache also holds the settings.
         self.assertLess(len(list((seed.store / "evaluations").iterdir())), 10)
